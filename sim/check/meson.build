@@ -21,7 +21,6 @@ sim_src += files(
   'membership/identities.cc',
   'membership/member_responses.cc',
   'model/canonical_log.cc',
-  'model/etcd_model.cc',
   'model/log_shadow.cc',
   'model/majorities.cc',
   'model/model_auth.cc',
@@ -35,4 +34,15 @@ sim_src += files(
   'raft/replication.cc',
   'storage/disks.cc',
   'storage/snapshots.cc',
+)
+sim_cold_src += files(
+  'api/api_model.cc',
+  'api/auth_methods.cc',
+  'api/cluster_methods.cc',
+  'api/errors.cc',
+  'api/kv_methods.cc',
+  'api/lease_methods.cc',
+  'api/native_methods.cc',
+  'api/step.cc',
+  'api/transaction.cc',
 )

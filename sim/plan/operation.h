@@ -62,6 +62,7 @@ enum class ClientAction : std::uint8_t {
   kStalledClient,
   kIdleKeepAlive,
   kUsage,
+  kLastingClient,
 };
 
 // A busy client queues the operation.

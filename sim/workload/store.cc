@@ -11,6 +11,8 @@
 #include "net/proto/kv.pb.h"
 #include "sim/base/pick.h"
 #include "sim/workload/actions.h"
+#include "sim/workload/requests/generator.h"
+#include "sim/workload/requests/values.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {
@@ -22,7 +24,7 @@ StoreCall CallOf(const char* method, Request request) {
 }
 
 StoreRequest ReadRange(User& user) {
-  pb::RangeRequest range = DrawRange(user);
+  pb::RangeRequest range = Generate<pb::RangeRequest>(user);
   range.set_serializable(user.operation.consistency == Consistency::kSerializable);
   if (user.OneIn(4)) {  // the keys of the history
     range.set_key("k");
@@ -33,7 +35,7 @@ StoreRequest ReadRange(User& user) {
 
 StoreRequest DeleteRange(User& user) {
   pb::TxnRequest txn;
-  *txn.add_success()->mutable_request_delete_range() = DrawDelete(user, /*may_be_open=*/true);
+  *txn.add_success()->mutable_request_delete_range() = Generate<pb::DeleteRangeRequest>(user);
   return CallOf(kEtcdTxn, std::move(txn));
 }
 
@@ -41,7 +43,7 @@ StoreRequest PutOnLease(User& user) {
   pb::TxnRequest txn;
   pb::PutRequest& put = *txn.add_success()->mutable_request_put();
   put.set_key(user.DrawKey());
-  put.set_value(user.UniqueValue());
+  put.set_value(DrawValue(user));
   put.set_lease(user.DrawLease());
   return CallOf(kEtcdTxn, std::move(txn));
 }
@@ -67,6 +69,7 @@ StoreRequest RevokeAny(User& user) {
     revoke.set_id(static_cast<std::int64_t>(
         std::next(leases.begin(), static_cast<std::ptrdiff_t>(user.random.Below(leases.size())))
             ->first.value));
+    user.world.disturbed_leases.insert({static_cast<std::uint64_t>(revoke.id())});
   }
   return CallOf("/etcdserverpb.Lease/LeaseRevoke", std::move(revoke));
 }
@@ -77,8 +80,11 @@ StoreRequest DeleteAny(User& user) {
   const auto key = keys.lower_bound(
       user.OneIn(2) ? "a-" + std::string(1, static_cast<char>(user.random.Between('a', 'l')))
                     : std::string(1, static_cast<char>(user.random.Between('a', 'z'))));
-  return kv::DeleteTransaction(key == keys.end() || key->first.starts_with('k') ? "s0"
-                                                                                : key->first);
+  if (key == keys.end() || key->first.starts_with('k')) {
+    return kv::DeleteTransaction("s0");
+  }
+  user.world.disturbed_leases.insert(key->second.lease);
+  return kv::DeleteTransaction(key->first);
 }
 
 StoreRequest Compact(User& user) {
@@ -138,7 +144,8 @@ StoreRequest InspectStore(User& user) {
     default: {
       // A transaction is serializable if all its operations are.
       const bool is_serializable = user.operation.consistency == Consistency::kSerializable;
-      pb::TxnRequest txn = DrawTxn(user, /*writes=*/false, is_serializable ? 0 : 2);
+      pb::TxnRequest txn =
+          Generate<pb::TxnRequest>(user, {.nesting = is_serializable ? 0 : 2, .writes = false});
       if (txn.compare().empty()) {  // a condition that a concurrent write makes false
         pb::Compare& unchanged = *txn.add_compare();
         unchanged.set_key("k");
@@ -184,7 +191,7 @@ std::vector<ActionRow> StoreActions() {
        .help = "A transaction with any conditions and operations, perhaps nested.",
        .keys_max = kKeysMax,
        .make_unrecorded = [](User& user) -> StoreRequest {
-         return CallOf(kEtcdTxn, DrawTxn(user, true, 2));
+         return CallOf(kEtcdTxn, Generate<pb::TxnRequest>(user));
        }},
       {.action = ClientAction::kGrantLease,
        .name = "grant",

@@ -146,8 +146,9 @@ std::string Users::DescribeLateWatch(Revision revision) const {
 }
 
 bool Users::idle() const {
-  return std::ranges::all_of(
-      clients_, [](const Client& client) { return client.process->task_count() == 0; });
+  return (world_.lasting_checks == 0 || !world_.liveness.is_active()) &&
+         std::ranges::all_of(
+             clients_, [](const Client& client) { return client.process->task_count() == 0; });
 }
 
 void Users::CheckEnd() {

@@ -42,7 +42,8 @@ class Users {
   std::string DescribeLateWatch(Revision revision) const;
   void EndWatches() { watchers_.Kill(); }
 
-  // Whether all scripts have ended, except those that run until EndWatches().
+  // Whether all scripts have ended, except those that run until EndWatches(). In the liveness phase, these must have
+  // made their checks.
   bool idle() const;
   // Returns when the last script ended.
   SimTime idle_since() const { return idle_since_; }

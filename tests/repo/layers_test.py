@@ -32,8 +32,9 @@ MAY_USE = {
 # The directories of a room, from the bottom up: each may include only itself and those before it.
 LAYERS = {
     'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine',
-            'check/model', 'check/judge', 'check', 'check/raft', 'check/kv', 'check/storage', 'check/membership',
-            'check/liveness', 'report', 'drills', 'workload/user', 'workload/scripts', 'workload', 'program',
+            'check/model', 'check/api', 'check/judge', 'check', 'check/raft', 'check/kv', 'check/storage',
+            'check/membership', 'check/liveness', 'report', 'drills',
+            'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
                'node/auth', 'node/backup', 'node/native',

@@ -67,11 +67,25 @@ void Reference::Apply(const raft::Entry& entry) {
       by_command_[IdentityOf(*command)].push_back(entry.index);
       senders_.back().user = auth_.NameOf(sender_);
       results_.back() = ExecuteIfPermitted(*command, entry.index);
+      RecordLease(*command, *results_.back(), entry.index);
     }
   }
   revisions_.back() = store_.revision();
+  scalars_.push_back({now_, store_.compacted(), cluster_version_});
   if (auth_ != auth()) {
     auth_history_.emplace(entry.index, auth_);
+  }
+}
+
+void Reference::RecordLease(const kv::Command& command, const kv::CommandResult& result,
+                            Index index) {
+  if (const auto* granted = std::get_if<kv::LeaseGranted>(&result)) {
+    lease_history_[granted->lease][index] = store_.leases().at(granted->lease);
+  } else if (std::holds_alternative<kv::LeaseRenewed>(result)) {
+    const LeaseId lease = std::get<kv::RenewLease>(command).lease;
+    lease_history_[lease][index] = store_.leases().at(lease);
+  } else if (std::holds_alternative<kv::LeaseRevoked>(result)) {
+    lease_history_[std::get<kv::RevokeLease>(command).lease][index] = std::nullopt;
   }
 }
 

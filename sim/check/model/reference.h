@@ -61,6 +61,17 @@ class Reference {
     return store_.ChangesBetween(RevisionAt(index.Previous()), RevisionAt(index));
   }
 
+  // The scalar state after an entry.
+  struct Scalars {
+    ClusterTime time;
+    Revision compacted;
+    std::uint32_t cluster_version = 1;
+  };
+  const Scalars& ScalarsAt(Index index) const { return scalars_[index.value]; }
+  // For each lease, its state after each grant and renewal, and nullopt after a revocation. Expiries are not listed.
+  using LeaseHistory = std::map<LeaseId, std::map<Index, std::optional<ModelStore::Lease>>>;
+  const LeaseHistory& lease_history() const { return lease_history_; }
+
   // The result of the entry at `index`; nullopt for a no-op. REQUIRES: `index` was applied.
   const std::optional<kv::CommandResult>& ResultAt(Index index) const {
     return results_[index.value];
@@ -96,6 +107,7 @@ class Reference {
 
  private:
   kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
+  void RecordLease(const kv::Command& command, const kv::CommandResult& result, Index index);
   kv::CommandResult Invoke(const kv::Invocation& invocation, Index index);
   kv::CommandResult Transact(const kv::Transaction& transaction, Index index);
   kv::CommandResult Execute(const kv::Command& command, Index index);
@@ -112,6 +124,8 @@ class Reference {
   std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;
   std::vector<Sender> senders_;
+  std::vector<Scalars> scalars_{{{}, {}, 1}};  // by index
+  LeaseHistory lease_history_;
 
   std::vector<Revision> revisions_{Revision{1}};  // after each entry, by index
   std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by index

@@ -195,6 +195,9 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   if (settings.node_tasks != 0) {  // the health monitor closes streams
     scatter(kIdleKeepAlive, store.Child(6), {0, 1, 3});
   }
+  if (HasAction(plan, kEtcdKv)) {  // plans without scripts lower limits that this one needs
+    scatter(kLastingClient, store.Child(7), {0, 2, 4, 6});
+  }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
     scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
     plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still

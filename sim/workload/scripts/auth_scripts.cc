@@ -1,4 +1,4 @@
-// Users with and without permissions call every kind of method.
+// Users with and without permissions. Beside generated calls, they check the rules that span several calls.
 
 #include <algorithm>
 #include <memory>
@@ -10,183 +10,85 @@
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
 #include "net/proto/cluster.pb.h"
-#include "net/proto/etcd/lock.pb.h"
-#include "net/proto/inspect.pb.h"
 #include "net/proto/kv.pb.h"
-#include "sim/workload/scripts/auth_checker.h"
+#include "sim/machine/sim_crypto.h"
+#include "sim/workload/requests/calls.h"
+#include "sim/workload/requests/values.h"
 #include "sim/workload/scripts/library_client.h"
+#include "sim/workload/scripts/resume_rules.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {
 namespace {
 
-using kv::CommandError;
 using Proof = kv::Credentials::Proof;
 
-template <class Request>
-Request WithKeys(const kv::KeyRange& keys) {
-  Request request;
-  request.set_key(keys.key);
-  request.set_range_end(keys.end);
-  return request;
+constexpr Property kPermissionsHold = "permissions";
+
+// Checks the response that creates a watch, or refuses it.
+void CheckWatchPermission(const User& user, const ApiClient& client, Index first,
+                          const CallStart& start, const Needs& needs,
+                          const pb::WatchResponse& response) {
+  const auto explains = [&](const ModelAuth& auth) {
+    const ModelAuth::Error denial = auth.Denies(client.credentials(), needs);
+    return response.canceled() == denial.has_value() &&
+           response.cancel_reason() == CancelReasonOf(ToApiError(denial));
+  };
+  user.Require(client.AnySince(first, explains), kPermissionsHold, start,
+               "the user's permissions do not give", response);
 }
 
-// Generates a random operation, and adds the permissions that it requires to `needs`.
-void DrawOperation(User& user, int depth, pb::RequestOp* operation, Needs* needs) {
-  const std::uint64_t kind = user.random.Below(depth > 0 ? 4 : 3);
-  const bool wants_previous = user.OneIn(3);
-  const kv::KeyRange keys =
-      kind == 1 ? kv::KeyRange{DrawGuardedKey(user)} : DrawGuardedKeys(user, kind == 0);
-  if (kind == 3) {
-    pb::TxnRequest& nested = *operation->mutable_request_txn();
-    DrawOperation(user, depth - 1, user.OneIn(2) ? nested.add_success() : nested.add_failure(),
-                  needs);
-    return;
-  }
-  if (kind == 0) {
-    *operation->mutable_request_range() = WithKeys<pb::RangeRequest>(keys);
-  } else if (kind == 1) {
-    operation->mutable_request_put()->set_key(keys.key);
-    operation->mutable_request_put()->set_prev_kv(wants_previous);
-  } else {
-    *operation->mutable_request_delete_range() = WithKeys<pb::DeleteRangeRequest>(keys);
-    operation->mutable_request_delete_range()->set_prev_kv(wants_previous);
-  }
-  if (kind != 0) {
-    needs->push_back({Need::kWrite, keys});
-  }
-  if (kind == 0 || wants_previous) {
-    needs->push_back({Need::kRead, keys});
-  }
-}
-
-void Transact(User& user, AuthChecker& checker) {
-  pb::TxnRequest request;
-  Needs needs;
-  if (user.OneIn(3)) {
-    needs.push_back({Need::kRead, DrawGuardedKeys(user, true)});
-    *request.add_compare() = WithKeys<pb::Compare>(needs.back().keys);
-  }
-  DrawOperation(user, 2, request.add_success(), &needs);
-  if (user.OneIn(3)) {
-    DrawOperation(user, 1, request.add_failure(), &needs);
-  }
-  if (user.OneIn(3)) {
-    v1::ExecuteRequest native;
-    native.set_txn(request.SerializeAsString());
-    checker.Call<v1::ExecuteResponse>("/lockstep.v1.Kv/Execute", native, needs);
-  } else {
-    checker.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", request, needs);
-  }
-}
-
-void ReadKeys(User& user, AuthChecker& checker) {
-  if (user.OneIn(4)) {
-    v1::GetRequest request;
-    Needs needs;
-    for (int i = 0; i < 2; ++i) {
-      request.add_keys(DrawGuardedKey(user));
-      needs.push_back({Need::kRead, {request.keys(i)}});
-    }
-    checker.Call<v1::GetResponse>("/lockstep.v1.Kv/Get", request, needs);
-    return;
-  }
-  const kv::KeyRange keys = DrawGuardedKeys(user, true);
-  auto request = WithKeys<pb::RangeRequest>(keys);
-  request.set_serializable(user.OneIn(2));
-  checker.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", request, {{Need::kRead, keys}},
-                                  request.serializable());
-}
-
-// Root attaches a key to the user's lease, so that the user needs a permission on that key too.
-void UseGuardedLease(User& user, AuthChecker& checker) {
-  pb::LeaseGrantRequest grant;
-  grant.set_ttl(20 * user.election_timeout().ns / Seconds(1).ns);
-  const auto granted = checker.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant,
-                                                            {{Need::kUser}});
-  if (!granted.ok()) {
-    return;
-  }
+// Root attaches a key to a lease, so that the user needs a permission on that key too.
+void UseGuardedLease(User& user, ApiClient& client) {
   pb::PutRequest put;
-  put.set_key(DrawGuardedKey(user));
-  put.set_lease(granted.response.id());
-  const auto own = std::exchange(user.transport.headers(), {});
-  user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
-  user.transport.headers() = own;
-
-  pb::LeaseTimeToLiveRequest inspect;
-  inspect.set_id(put.lease());
-  inspect.set_keys(user.OneIn(2));
-  const auto reported =
-      checker.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", inspect,
-                                                inspect.keys() ? Needs() : Needs{{Need::kUser}});
-  for (const std::string& key : reported.response.keys()) {
-    const bool may_read = checker.AnyDuringCall([&](const ModelAuth& auth) {
-      return !auth.Denies(checker.credentials(), {{Need::kRead, {key}, true}});
-    });
-    user.Require(may_read && inspect.keys(), kPermissionsHold, reported.start,
-                 "the user may not know the keys of", reported.response);
+  put.set_key(user.DrawKey());
+  put.set_lease(GrantLease(user, 0, 20 * user.election_timeout().ns / Seconds(1).ns));
+  ApiClient(user).Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+  user.world.leases.push_back({static_cast<std::uint64_t>(put.lease())});
+  put.set_key(user.DrawKey());
+  client.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+  for (int i = 0; i < 2; ++i) {
+    CallGenerated(user, client, DrawMethod(user, {{"LeaseGrant", 0}, {"Lease/", 1}}));
   }
-  // The model checks these requests when their entries are applied.
-  put.set_key(DrawGuardedKey(user));
-  user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
-  pb::LeaseRevokeRequest revoke;
-  revoke.set_id(put.lease());
-  if (user.OneIn(2)) {
-    const CallStart start = user.Begin(user.DrawMember());
-    const std::unique_ptr<net::CallStream> stream =
-        user.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
-    stream->Write(revoke.SerializeAsString());  // both requests have only the ID
-    stream->CloseWrites();
-    while (stream->Read(user.Deadline()).has_value()) {
-    }
-    user.Require(stream->status().has_value() || !user.MustProgress(start), "progress", start,
-                 "the keep-alive stream does not end after", revoke);
-  }
-  user.Call<pb::LeaseRevokeResponse>(user.DrawMember(), "/etcdserverpb.Lease/LeaseRevoke", revoke);
 }
 
 // A watch must not deliver a change that was made after its permission was revoked.
-void WatchGuardedKeys(User& user, AuthChecker& checker) {
-  const kv::KeyRange keys = DrawGuardedKeys(user, false);
+void WatchGuardedKeys(User& user, ApiClient& client) {
+  const kv::KeyRange keys{user.DrawKey(), DrawOneOf(user, {"", "", "p4", "q"})};
   const Needs needs = {{Need::kRead, keys}};
   pb::WatchRequest request;
-  *request.mutable_create_request() = WithKeys<pb::WatchCreateRequest>(keys);
+  request.mutable_create_request()->set_key(keys.key);
+  request.mutable_create_request()->set_range_end(keys.end);
   const CallStart start = user.Begin(user.DrawMember());
-  const Index first = checker.Begin(start.member, /*is_local=*/true);
+  const Index first = client.OldestState(start.member);
   const std::unique_ptr<net::CallStream> stream =
-      user.Open(start.member, "/etcdserverpb.Watch/Watch");
+      client.Open(start.member, "/etcdserverpb.Watch/Watch");
   stream->Write(request.SerializeAsString());
   pb::WatchResponse response;
   if (!User::Read(*stream, user.Deadline(), &response)) {
     return;
   }
-  checker.Check(first, start,
-                {.code = response.canceled() ? absl::StatusCode::kUnknown : absl::StatusCode::kOk,
-                 .text = response.cancel_reason()},
-                needs, request);
+  CheckWatchPermission(user, client, first, start, needs, response);
   if (response.canceled()) {
     return;
   }
   // The watch belongs to the user from now on, whatever becomes of the token.
-  kv::Credentials owner = checker.credentials();
-  checker.AnySince(first, [&](const ModelAuth& auth) {
-    const std::string name = auth.NameOf(checker.credentials());
+  kv::Credentials owner = client.credentials();
+  client.AnySince(first, [&](const ModelAuth& auth) {
+    const std::string name = auth.NameOf(client.credentials());
     owner = name.empty() ? owner : kv::Credentials{Proof::kCertificate, name};
     return !name.empty();
   });
-  const auto own = std::exchange(user.transport.headers(), {});
-  AuthChecker root(user);
+  ApiClient root(user);
   if (user.OneIn(2) && owner.proof != Proof::kToken) {  // a token's name is its digest
-    ChangeUsers(user, root,
-                {.action = kv::AuthChange::Action::kRevokeRole,
-                 .user = owner.name,
-                 .role = DrawRoleName(user)});
+    pb::AuthUserRevokeRoleRequest revoke;
+    revoke.set_name(owner.name);
+    revoke.set_role(DrawRoleName(user));
+    root.Call<pb::AuthUserRevokeRoleResponse>("/etcdserverpb.Auth/UserRevokeRole", revoke);
   }
   pb::PutRequest put;
   put.set_key(keys.key);
-  user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
-  user.transport.headers() = own;
+  root.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
 
   const Reference& reference = user.world.judge.reference();
   const auto is_denied = [&](const ModelAuth& auth) {
@@ -196,10 +98,10 @@ void WatchGuardedKeys(User& user, AuthChecker& checker) {
        User::Read(*stream, end, &response);) {
     if (response.canceled() && response.compact_revision() == 0) {
       user.Require(
-          checker.AnySince(first,
-                           [&](const ModelAuth& auth) {
-                             return is_denied(auth) || auth.Denies(checker.credentials(), needs);
-                           }),
+          client.AnySince(first,
+                          [&](const ModelAuth& auth) {
+                            return is_denied(auth) || auth.Denies(client.credentials(), needs);
+                          }),
           kPermissionsHold, start, "the watch had its permission, and has ended with", response);
       user.world.probes.Count(Probe::kWatchRevoked);
       return;
@@ -215,7 +117,7 @@ void WatchGuardedKeys(User& user, AuthChecker& checker) {
                               static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }
-      if (checker.AnySince(made, [&](const ModelAuth& auth) { return !is_denied(auth); })) {
+      if (client.AnySince(made, [&](const ModelAuth& auth) { return !is_denied(auth); })) {
         continue;
       }
       Index revoked;
@@ -234,40 +136,37 @@ void WatchGuardedKeys(User& user, AuthChecker& checker) {
 }
 
 // A saved response, which holds a value, must not go to another user who repeats its sequence number.
-void UseForeignSession(User& user, AuthChecker& checker) {
+void UseForeignSession(User& user, ApiClient& client) {
   v1::OpenSessionRequest open;
   open.set_time_to_live_ms(
       static_cast<std::uint64_t>(10 * user.election_timeout().ns / Milliseconds(1).ns));
   open.set_forward(true);
-  const auto opened =
-      checker.Call<v1::OpenSessionResponse>("/lockstep.v1.Kv/OpenSession", open, {{Need::kUser}});
+  const auto opened = client.Call<v1::OpenSessionResponse>("/lockstep.v1.Kv/OpenSession", open);
   if (!opened.ok()) {
     return;
   }
-  const Index first = checker.Begin({}, /*is_local=*/false);
-  const kv::Credentials owner = checker.credentials();
-  const auto own = user.transport.headers();
-  AuthChecker other(user);
-  other.UseCertificate(DrawUserName(user));
-  const auto others = std::exchange(user.transport.headers(), own);
+  const Index first = user.world.judge.reference().last_index();
+  const kv::Credentials owner = client.credentials();
+  ApiClient other(user);
+  other.UseCertificate(DrawOneOf(user, {"ann", "bob", "root"}));
 
   v1::PutRequest put;
-  put.set_key(DrawGuardedKey(user));
+  put.set_key(user.DrawKey());
   put.mutable_session()->set_id(opened.response.session_id());
   put.mutable_session()->set_sequence(1);
   put.mutable_session()->set_forward(true);
   const NodeId member = user.DrawMember();
-  const std::unique_ptr<net::CallStream> written = user.Open(member, "/lockstep.v1.Kv/Put");
+  const std::unique_ptr<net::CallStream> written = client.Open(member, "/lockstep.v1.Kv/Put");
   written->Write(put.SerializeAsString());
   if (user.OneIn(2)) {
     written->Read(user.Deadline());  // else both are in flight together
   }
-  user.transport.headers() = others;
+  user.transport.headers() = other.headers();
   v1::TxnRequest nothing;
   *nothing.mutable_session() = put.session();
   const auto called = user.Call<v1::TxnResponse>(member, "/lockstep.v1.Kv/Txn", nothing);
   std::set<std::string> owners;
-  const bool may_use = checker.AnySince(
+  const bool may_use = client.AnySince(
       std::min(first, Index{opened.response.session_id()}), [&](const ModelAuth& auth) {
         owners.insert(auth.NameOf(owner));
         return auth.IsRoot(other.credentials()) || owners.contains(other.credentials().name);
@@ -278,157 +177,62 @@ void UseForeignSession(User& user, AuthChecker& checker) {
   close.set_session_id(opened.response.session_id());
   close.set_forward(true);
   user.Call<v1::CloseSessionResponse>(member, "/lockstep.v1.Kv/CloseSession", close);
-  user.transport.headers() = own;
+  user.transport.headers().clear();
 }
 
-// Calls one administrative method. None of these calls changes anything.
-void CallAdminMethod(User& user, AuthChecker& checker) {
-  constexpr std::uint64_t kNoMember = 99;
+// Only root may stream a snapshot, or administer the cluster through a peer port without certificates.
+void CallOutsideModel(User& user, ApiClient& client) {
   const CallStart start = user.Begin(user.DrawMember());
-  const Index first = checker.Begin(start.member, /*is_local=*/true);
-  const std::uint64_t kind = user.random.Below(7);
-  if (kind == 0) {
-    checker.Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(),
-                                     {{Need::kUser}}, true);
-  } else if (kind == 1) {
-    checker.Call<v1::MembersResponse>("/lockstep.v1.Cluster/Members", v1::MembersRequest(),
-                                      {{Need::kUser}}, true);
-  } else if (kind == 2 && user.number % 3 == 0) {
-    checker.Call<v1::UsageResponse>("/lockstep.v1.Inspect/GetUsage", v1::UsageRequest(),
-                                    {{Need::kRoot}}, true);
-  } else if (kind == 2 && user.number % 3 == 1) {
-    checker.Call<v1::ActivityResponse>("/lockstep.v1.Inspect/GetActivity", v1::ActivityRequest(),
-                                       {{Need::kRoot}}, true);
-  } else if (kind == 2) {
-    checker.Call<pb::DefragmentResponse>("/etcdserverpb.Maintenance/Defragment",
-                                         pb::DefragmentRequest(), {{Need::kRoot}}, true);
-  } else if (kind == 3) {
-    checker.Call<v1::SessionsResponse>("/lockstep.v1.Kv/Sessions", v1::SessionsRequest(),
-                                       {{Need::kRoot}});
-  } else if (kind == 4) {
-    checker.Call<pb::CompactionResponse>("/etcdserverpb.KV/Compact", pb::CompactionRequest(),
-                                         {{Need::kRoot}});
-  } else if (kind == 5) {
-    const std::unique_ptr<net::CallStream> stream =
-        user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
-    stream->Write("");
-    const bool has_data = stream->Read(user.Deadline()).has_value();
-    checker.Check(first, start,
-                  has_data
-                      ? net::CallStatus()
-                      : stream->status().value_or(net::CallStatus{absl::StatusCode::kCancelled}),
-                  {{Need::kRoot}}, pb::SnapshotRequest());
-  } else if (user.settings().auth == 2) {
-    // On a peer port without certificates only a token counts.
-    if (checker.credentials().proof == Proof::kCertificate) {
-      checker.UseNoCredentials();
-    }
-    v1::TransferLeadershipRequest request;
-    request.set_node_id(kNoMember);
+  Index first = client.OldestState(start.member);
+  kv::Credentials sender = client.credentials();
+  ApiError error = ApiError::kNone;
+  v1::TransferLeadershipRequest transfer;
+  transfer.set_node_id(99);  // no member
+  if (user.settings().auth == 2 && user.OneIn(2)) {
+    constexpr std::string_view kMethod = "/lockstep.v1.Cluster/TransferLeadership";
+    first = {};
+    sender = sender.proof == Proof::kCertificate ? kv::Credentials() : sender;
     const net::CallStatus status =
         user.transport
-            .Call(user.node(start.member).addresses().peer.ToString(),
-                  "/lockstep.v1.Cluster/TransferLeadership", request.SerializeAsString(),
-                  {.deadline = user.Deadline()})
+            .Call(user.node(start.member).addresses().peer.ToString(), kMethod,
+                  transfer.SerializeAsString(),
+                  {.deadline = user.Deadline(), .headers = client.headers()})
             .status;
-    const bool is_permitted = status.text.ends_with("is not a voter");
-    checker.Check(Index(), start, is_permitted ? net::CallStatus() : status, {{Need::kRoot}},
-                  request);
-  }
-}
-
-void QueryAuthState(User& user, AuthChecker& checker) {
-  const std::string name = DrawUserName(user);
-  const std::string role = DrawRoleName(user);
-  const auto check = [&](const auto& called, bool is_for_all, const auto& is_true) {
-    const bool fits = !called.ok() || checker.AnyDuringCall([&](const ModelAuth& auth) {
-      return is_true(auth) && (is_for_all || !auth.Denies(checker.credentials(), {{Need::kUser}}));
-    });
-    user.Require(fits, kPermissionsHold, called.start,
-                 "the response is wrong, or not permitted for this user", called.response);
-  };
-  const auto has_names = [](const auto& reported, const auto& map) {
-    return std::equal(reported.begin(), reported.end(), map.begin(), map.end(),
-                      [](const std::string& a, const auto& b) { return a == b.first; });
-  };
-  const std::uint64_t kind = user.random.Below(5);
-  if (kind == 0) {
-    const auto called = checker.Call<pb::AuthStatusResponse>("/etcdserverpb.Auth/AuthStatus",
-                                                             pb::AuthStatusRequest(), {});
-    check(called, true, [&](const ModelAuth& auth) {
-      return called.response.enabled() == auth.is_enabled &&
-             called.response.authrevision() == auth.revision;
-    });
-  } else if (kind == 1) {
-    const auto called = checker.Call<pb::AuthUserListResponse>(
-        "/etcdserverpb.Auth/UserList", pb::AuthUserListRequest(), {{Need::kRoot}});
-    check(called, false,
-          [&](const ModelAuth& auth) { return has_names(called.response.users(), auth.users); });
-  } else if (kind == 2) {
-    const auto called = checker.Call<pb::AuthRoleListResponse>(
-        "/etcdserverpb.Auth/RoleList", pb::AuthRoleListRequest(), {{Need::kRoot}});
-    check(called, false,
-          [&](const ModelAuth& auth) { return has_names(called.response.roles(), auth.roles); });
-  } else if (kind == 3) {
-    pb::AuthUserGetRequest request;
-    request.set_name(name);
-    const auto called =
-        checker.Call<pb::AuthUserGetResponse>("/etcdserverpb.Auth/UserGet", request, {});
-    check(called, false, [&](const ModelAuth& auth) {
-      return (auth.IsRoot(checker.credentials()) || auth.NameOf(checker.credentials()) == name) &&
-             auth.users.contains(name) &&
-             auth.users.at(name).roles == std::set<std::string>(called.response.roles().begin(),
-                                                                called.response.roles().end());
-    });
+    error = status.text.ends_with("is not a voter") ? ApiError::kNone : Classify(status, kMethod);
   } else {
-    pb::AuthRoleGetRequest request;
-    request.set_role(role);
-    const auto called =
-        checker.Call<pb::AuthRoleGetResponse>("/etcdserverpb.Auth/RoleGet", request, {});
-    std::vector<kv::Permission> reported;
-    for (const authpb::Permission& each : called.response.perm()) {
-      reported.push_back(
-          {each.key(), each.range_end(), static_cast<kv::Permission::Type>(each.permtype())});
-    }
-    check(called, false, [&](const ModelAuth& auth) {
-      const auto caller = auth.users.find(auth.NameOf(checker.credentials()));
-      return (auth.IsRoot(checker.credentials()) ||
-              (caller != auth.users.end() && caller->second.roles.contains(role))) &&
-             auth.roles.contains(role) && (role == kv::kRoot || auth.roles.at(role) == reported);
-    });
+    const std::unique_ptr<net::CallStream> stream =
+        client.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
+    stream->Write("");
+    error = stream->Read(user.Deadline()).has_value() ? ApiError::kNone : Classify(EndOf(*stream));
   }
-}
-
-// A lock writes its own key, and reads the keys of all waiters.
-void TakeGuardedLock(User& user, AuthChecker& checker) {
-  v3lockpb::LockRequest request;
-  request.set_name("p");
-  const NodeId member = user.DrawMember();
-  const Index first = checker.Begin(member, /*is_local=*/false);
-  const auto called = user.Call<v3lockpb::LockResponse>(member, "/v3lockpb.Lock/Lock", request);
-  if (called.ok()) {
-    checker.Check(first, called.start, called.status,
-                  {{Need::kWrite, {called.response.key()}}, {Need::kRead, {"p/", "p0"}}}, request);
+  const auto explains = [&](const ModelAuth& auth) {
+    return ToApiError(auth.Denies(sender, {{Need::kRoot}})) == error;
+  };
+  if ((error == ApiError::kNone || IsDenial(error)) && !client.AnySince(first, explains)) {
+    user.Fail(kPermissionsHold,
+              absl::StrCat("made a call that needs root on node ", start.member.value,
+                           ", but its permissions do not give ",
+                           IsDenial(error) ? Describe(error) : "a success"));
   }
 }
 
 // Using a simple token within its TTL must renew it.
-void KeepTokenAlive(User& user, AuthChecker& checker) {
+void KeepTokenAlive(User& user, ApiClient& client) {
   const CallStart start = user.Begin(user.DrawMember());
   // A change of the user can revoke the token while the login's response is in flight.
-  const Index first = checker.Begin(start.member, /*is_local=*/false);
+  const Index first = user.world.judge.reference().last_index();
   const std::uint64_t revision = user.world.judge.reference().auth().revision;
-  if (!checker.LogIn("root", "usual") || checker.credentials().proof != Proof::kToken) {
+  if (!client.LogIn("root", "usual") || client.credentials().proof != Proof::kToken) {
     return;
   }
   for (int i = 0; i < 3; ++i) {
     user.process.Sleep(user.election_timeout() * 3);
-    const auto called = user.Call<pb::StatusResponse>(
-        start.member, "/etcdserverpb.Maintenance/Status", pb::StatusRequest());
+    const auto called = client.Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status",
+                                                        pb::StatusRequest(), start.member);
     if (!called.ok()) {
-      const bool has_excuse = AuthErrorOf(called.status.text) != CommandError::kInvalidToken ||
-                              user.HasTinyLimits() || !user.MustProgress(start) ||
-                              checker.AnySince(first, [revision](const ModelAuth& auth) {
+      const bool has_excuse = called.error != ApiError::kInvalidToken || user.HasTinyLimits() ||
+                              !user.MustProgress(start) ||
+                              client.AnySince(first, [revision](const ModelAuth& auth) {
                                 return auth.revision != revision;
                               });
       user.Require(has_excuse, "permissions", start, "a token in use expired before",
@@ -438,56 +242,109 @@ void KeepTokenAlive(User& user, AuthChecker& checker) {
   }
 }
 
+// A client that only watches lets its token expire, and learns of that when it reconnects, as jetcd does.
+void ReconnectWithExpiredToken(User& user, ApiClient& client) {
+  if (!client.LogIn("root", "usual")) {
+    return;
+  }
+  client.InvalidateToken();
+  user.transport.headers() = client.headers();
+  user.transport.headers().emplace_back(kCommonNameHeader, kNoCertificate);
+  const CallStart start = user.Begin(user.DrawMember());
+  const Index first = client.OldestState(start.member);
+  pb::WatchRequest request;
+  request.mutable_create_request()->set_key(user.DrawKey());
+  const Needs needs = {{Need::kRead, {request.create_request().key()}}};
+
+  // jetcd has a stream for each watch. The other libraries share one.
+  const int watches_per_stream = user.OneIn(2) ? 1 : 8;
+  std::vector<std::unique_ptr<net::CallStream>> streams(watches_per_stream == 1 ? 8 : 1);
+  for (std::unique_ptr<net::CallStream>& stream : streams) {
+    stream = user.transport.Open(user.node(start.member).addresses().client.ToString(),
+                                 "/etcdserverpb.Watch/Watch", {});
+    for (int i = 0; i < watches_per_stream; ++i) {
+      stream->Write(request.SerializeAsString());
+    }
+  }
+  const Instant deadline = user.Deadline();
+  for (const std::unique_ptr<net::CallStream>& stream : streams) {
+    int responses = 0;
+    for (pb::WatchResponse response;
+         responses < watches_per_stream && User::Read(*stream, deadline, &response); ++responses) {
+      if (response.created()) {
+        CheckWatchPermission(user, client, first, start, needs, response);
+      }
+    }
+    if (const std::optional<net::CallStatus>& status = stream->status()) {
+      user.Require(LibrariesResumeAfter(*status), "watch-resumption", start,
+                   "\"" + status->text + "\" makes jetcd close this watch instead of logging in",
+                   request);
+    }
+    user.Require(responses > 0 || watches_per_stream > 1 || user.HasTinyLimits() ||
+                     !user.MustProgress(start),
+                 "watch-resumption", start, "no response reports the expired token of this watch",
+                 request);
+  }
+}
+
 // The library logs in whenever it must, so that only a wrong password leaves it unauthenticated.
-void UseLibraryAsUser(User& user, AuthChecker& checker) {
-  checker.UseNoCredentials();
-  const Index first = checker.Begin({}, /*is_local=*/false);
+void UseLibraryAsUser(User& user, ApiClient& client) {
+  client.UseNoCredentials();
+  user.transport.headers() = client.headers();
+  const Index first = user.world.judge.reference().last_index();
   net::ClientOptions options{
       .endpoints = {user.node(user.DrawMember()).addresses().client.ToString()},
-      .user = DrawUserName(user),
+      .user = DrawOneOf(user, {"ann", "bob", "root"}),
       .password = "usual"};
   options.call_timeout = user.election_timeout() * 8;
-  const std::unique_ptr<net::Client> client = *net::Client::Create(
+  const std::unique_ptr<net::Client> library = *net::Client::Create(
       options, &user.process,
       std::shared_ptr<net::StreamingTransport>(std::shared_ptr<void>(), &user.transport));
   for (int i = 0; i < 2; ++i) {
-    const std::string key = DrawGuardedKey(user);
+    const std::string key = user.DrawKey();
     const std::optional<net::Error> error =
-        user.OneIn(2) ? client->Get(key).error() : client->Put(key, "").error();
+        user.OneIn(2) ? library->Get(key).error() : library->Put(key, "").error();
     const auto may_read = [&](const ModelAuth& auth) {
       return !auth.Denies({Proof::kCertificate, options.user}, {{Need::kRead, {key}}});
     };
+    std::set<std::string> hashes;  // a password that is set again has another hash
+    const auto may_reject = [&](const ModelAuth& auth) {
+      const std::string hash =
+          auth.users.contains(options.user) ? auth.users.at(options.user).password_hash : "";
+      hashes.insert(hash);
+      return !SimCrypto::IsHashOf(hash, options.password) || hashes.size() > 1;
+    };
     const bool fits = error ? error->cause != net::ErrorCause::kUnauthenticated ||
-                                  checker.MayRejectPassword(first, options.user, options.password)
-                            : checker.AnySince(first, may_read);
+                                  client.AnySince(first, may_reject)
+                            : client.AnySince(first, may_read);
     Require(user, fits, kPermissionsHold,
             error ? "it does not log in again: " + error->text
                   : "it has read " + key + " without a permission");
     user.process.Sleep(user.DrawTime(user.election_timeout() * 8));
   }
-  client->Shutdown();
+  library->Shutdown();
 }
 
 }  // namespace
 
 void ActAsUser(User& user) {
-  using Script = void (*)(User&, AuthChecker&);
-  constexpr Script kScripts[] = {
-      Transact,        Transact,         Transact,         ReadKeys,          ReadKeys,
-      UseGuardedLease, WatchGuardedKeys, WatchGuardedKeys, UseForeignSession, CallAdminMethod,
-      CallAdminMethod, QueryAuthState,   TakeGuardedLock};
-  AuthChecker checker(user);
+  using Script = void (*)(User&, ApiClient&);
+  constexpr Script kScripts[] = {UseGuardedLease, WatchGuardedKeys, WatchGuardedKeys,
+                                 UseForeignSession, CallOutsideModel};
+  user.key_prefix = 'p';
+  ApiClient client(user);
   if (user.OneIn(8)) {
-    (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, checker);
+    (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, client);
     return;
   }
   if (user.random.Child(1).Chance(1, 12)) {
-    ReconnectWithExpiredToken(user, checker);
+    ReconnectWithExpiredToken(user, client);
     return;
   }
-  checker.DrawIdentity();
-  for (std::int64_t left = user.random.Between(1, 4); left > 0; --left) {
-    kScripts[user.random.Below(std::size(kScripts))](user, checker);
+  client.DrawIdentity();
+  for (std::int64_t left = user.random.Between(1, 6); left > 0; --left) {
+    (user.OneIn(4) ? kScripts[user.random.Below(std::size(kScripts))] : CallAnyMethod)(user,
+                                                                                       client);
   }
 }
 

@@ -224,8 +224,7 @@ class DoctorCheck {
     }
     if (kind == &findings::kMemberLagging) {
       return judge_.canonical().last_index() != committed_ ||
-             user_.node({finding.node}).replica().machine().applied_index() < committed_ ||
-             settings.tiny_thresholds != 0 || settings.own_limits != 0;
+             user_.node({finding.node}).replica().machine().applied_index() < committed_;
     }
     if (kind == &findings::kSlowDisk || kind == &findings::kDiskStalled) {
       return !user_.world.plan.faults.empty() ||

@@ -40,6 +40,36 @@ constexpr std::int64_t MapLeaseId(std::int64_t lease) {
   return lease == 0 ? 0 : lease ^ (std::int64_t{0x5A5} << 48);
 }
 
+// Whether `error` truly reports that the target has a lease of the source with a shorter TTL. Clients reuse IDs.
+bool NamesShorterLease(const Reference& reference, const std::string& error) {
+  const Reference::LeaseHistory& history = reference.lease_history();
+  const auto ttls_of = [&history](std::int64_t lease) {
+    std::set<std::int64_t> ttls;
+    if (const auto found = history.find({static_cast<std::uint64_t>(lease)});
+        found != history.end()) {
+      for (const auto& [index, state] : found->second) {
+        if (state.has_value()) {
+          ttls.insert(state->time_to_live.ns / Seconds(1).ns);
+        }
+      }
+    }
+    return ttls;
+  };
+  return std::ranges::any_of(history, [&](const auto& each) {
+    const auto id = static_cast<std::int64_t>(each.first.value);
+    for (const std::int64_t copied : ttls_of(MapLeaseId(id))) {
+      for (const std::int64_t wanted : ttls_of(id)) {
+        if (copied < wanted &&
+            absl::StrContains(
+                error, absl::StrCat("with a TTL of ", copied, " s instead of ", wanted, " s"))) {
+          return true;
+        }
+      }
+    }
+    return false;
+  });
+}
+
 // Requests get the prefix, and responses lose it.
 template <class Request>
 void TranslateRange(Request* request) {
@@ -374,9 +404,7 @@ void Import(User& user) {
       const bool is_outpaced =
           (user.settings().history_bytes != 0 || user.settings().data_bytes_max != 0) &&
           absl::StrContains(result.error->text, "still differ");
-      // `grant` reuses lease IDs with other TTLs, and the target may have the copy of an earlier import.
-      const bool has_other_ttl = HasAction(world.plan, ClientAction::kGrantLease) &&
-                                 absl::StrContains(result.error->text, "already has lease");
+      const bool has_other_ttl = NamesShorterLease(world.judge.reference(), result.error->text);
       target.CheckProgress(target_starts, result.error, "an import",
                            {.gives_up = console.request() != ScriptedConsole::Request::kNone,
                             .may_be_invalid = is_refused || is_outpaced || has_other_ttl});

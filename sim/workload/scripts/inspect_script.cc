@@ -65,7 +65,7 @@ bool HasInspected(const User& user, const Called<Response>& called,
   if (!called.ok()) {
     const bool is_overloaded = called.status.code == absl::StatusCode::kResourceExhausted;
     user.CheckUnavailable(called.start, called.status,
-                          is_overloaded ? EtcdError::kTooManyRequests : EtcdError::kTimedOut,
+                          is_overloaded ? ApiError::kTooManyRequests : ApiError::kTimedOut,
                           request);
   }
   return called.ok() && !user.world.judge.WasAnother() && !user.world.judge.promises_are_void();
@@ -100,7 +100,9 @@ void CheckUsage(User& user) {
   for (const auto* const list :
        {&usage.prefixes(), &usage.largest_keys(), &usage.most_rewritten_keys()}) {
     for (const v1::Usage& row : *list) {
-      require(IsSumOf(keys, row, list != &usage.prefixes()), "a row differs from the model");
+      const bool is_cut = row.name().size() == 1024;
+      require(IsSumOf(keys, row, list != &usage.prefixes() && !is_cut),
+              "a row differs from the model");
     }
   }
   const std::uint64_t largest =

@@ -99,17 +99,18 @@ class Administrator {
     std::string file;
     std::string last;  // the last chunk is the hash
     const bool gives_up = user_.OneIn(4);
-    const Instant end = user_.Deadline();
+    Instant end = user_.Deadline();  // for the next piece, since a tiny window makes the whole slow
     user_.world.snapshots += user_.world.liveness.is_active() ? 1U : 0U;
     const auto saved = client().Snapshot(
         [&](std::string_view piece) {
           file += std::exchange(last, piece);
+          end = user_.Deadline();
           return !gives_up;
         },
-        {.cancelled = [this, end] { return user_.process.Now() >= end; }});
-    // Two snapshots may be in progress already, and a tiny window makes one slow.
+        {.cancelled = [this, &end] { return user_.process.Now() >= end; }});
+    // Two snapshots may be in progress already.
     const bool may_fail =
-        gives_up || user_.settings().tiny_thresholds != 0 || !library_.IsHealthy(starts_) ||
+        gives_up || !library_.IsHealthy(starts_) ||
         (saved.not_done() != nullptr && saved.not_done()->kind == net::ErrorKind::kOverloaded &&
          user_.MayHaveTooManySnapshots());
     if (!saved.done()) {

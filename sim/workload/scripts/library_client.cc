@@ -134,6 +134,15 @@ LibraryClient::LibraryClient(User& user, const Wrap& wrap)
     members_.push_back(user.DrawMember());
     connections_->endpoints.push_back(user.node(members_.back()).addresses().client.ToString());
   }
+  // etcd's MemberAdd records no client address, and only a node's tasks publish one. No redirect leads to such a member.
+  if (user.settings().node_tasks == 0 && user.world.liveness.is_active()) {
+    for (const NodeId member : user.world.liveness.targets()) {
+      if (member.value > InitialMemberCount(user.settings())) {
+        members_.push_back(member);
+        connections_->endpoints.push_back(user.node(member).addresses().client.ToString());
+      }
+    }
+  }
   connections_->reaches_only_endpoints = user.OneIn(3);
   connections_->is_flaky = user.OneIn(2);
   if (user.OneIn(4)) {
@@ -210,7 +219,7 @@ bool LibraryClient::IsClusterHealthy(const std::vector<CallStart>& starts) const
   for (std::size_t i = 0; i < starts.size(); ++i) {
     const bool has_moved =
         user_.node(starts[i].member).addresses().client.ToString() != connections_->endpoints[i];
-    if (has_moved || !starts[i].has_latest_version || !user_.MustProgress(starts[i])) {
+    if (has_moved || !starts[i].is_upgraded || !user_.MustProgress(starts[i])) {
       return false;
     }
   }
@@ -231,14 +240,10 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
   const bool lacks_route =
       connections_->reaches_only_endpoints &&
       (excuses.needs_route || client_->options().attempt_timeout < user_.election_timeout() / 10);
-  // etcd's MemberAdd records no client address, and only a node's tasks publish one. Such a member may lead.
-  const Settings& settings = user_.settings();
-  const bool lacks_address = excuses.needs_route && settings.node_tasks == 0 &&
-                             settings.spares != 0 && settings.member_api_etcd_permille != 0;
   const bool gives_up = excuses.gives_up || (excuses.cancels && error->kind != kDeadline);
   const bool is_explained =
       (error->kind == kNoSpace && user_.MayLackSpace()) ||
-      (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route || lacks_address);
+      (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route);
   // Lost responses excuse the loss of a session only in a call that is long enough for it to expire.
   const Duration took = user_.world.scheduler.now() - starts.front().time;
   const bool is_healthy =

@@ -9,6 +9,7 @@
 #include "net/client/watcher.h"
 #include "sim/base/pick.h"
 #include "sim/trace/describe.h"
+#include "sim/workload/requests/generator.h"
 #include "sim/workload/scripts/library_client.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -19,20 +20,20 @@ constexpr Property kExactlyOnce = "exactly-once";
 constexpr Property kLibrary = "client-library";
 constexpr Property kResumes = "watch-events";
 
-EtcdError EtcdErrorOf(net::ErrorCause cause) {
+ApiError ApiErrorOf(net::ErrorCause cause) {
   switch (cause) {
     case net::ErrorCause::kCompacted:
-      return EtcdError::kCompacted;
+      return ApiError::kCompacted;
     case net::ErrorCause::kFutureRevision:
-      return EtcdError::kFutureRevision;
+      return ApiError::kFutureRevision;
     case net::ErrorCause::kLeaseNotFound:
-      return EtcdError::kLeaseNotFound;
+      return ApiError::kLeaseNotFound;
     case net::ErrorCause::kKeyNotFound:
-      return EtcdError::kKeyNotFound;
+      return ApiError::kKeyNotFound;
     case net::ErrorCause::kResponseTooLarge:
-      return EtcdError::kResponseTooLarge;
+      return ApiError::kResponseTooLarge;
     default:
-      return EtcdError::kTransport;  // needs no explanation
+      return ApiError::kTransport;  // needs no explanation
   }
 }
 
@@ -219,7 +220,7 @@ class LibraryWrite {
   }
 
   void Txn() {
-    pb::TxnRequest request = DrawTxn(user_, /*writes=*/true, /*depth=*/2);
+    pb::TxnRequest request = Generate<pb::TxnRequest>(user_);
     for (pb::RequestOp* const operation : {request.add_success(), request.add_failure()}) {
       operation->mutable_request_put()->set_key(key_);
       operation->mutable_request_put()->set_value(value_);
@@ -231,11 +232,12 @@ class LibraryWrite {
       called.response = done.value();
     } else if (const net::NotDone* const refused = done.not_done()) {
       called.status = {.code = absl::StatusCode::kInvalidArgument, .text = refused->reason};
-      called.error = EtcdErrorOf(refused->cause);
+      called.error = ApiErrorOf(refused->cause);
     } else {
       return;
     }
-    CheckTxn(user_, request, called);
+    ApiClient(user_).Check(called.start, called.status,
+                           {"/etcdserverpb.KV/Txn", request, called.response, {called.error}});
   }
 
   User& user_;
@@ -427,7 +429,7 @@ class LibraryWatch {
     const net::Error& error = watcher_.error();
     const auto from = static_cast<std::uint64_t>(std::max(watcher_.from(), options_.start));
     const bool was_compacted =
-        user_.store().compacted().value > from || user_.settings().upgrade != 0;
+        user_.store().compacted().value > from || !user_.store().keeps_history();
     Require(user_, error.cause == net::ErrorCause::kCompacted && was_compacted, kResumes,
             "the watch has ended: " + error.text);
   }
@@ -464,7 +466,7 @@ void WriteWithLibrary(User& user) {
 
 void ReadPagesWithLibrary(User& user) {
   LibraryClient library(user);
-  pb::RangeRequest request = DrawRange(user);
+  pb::RangeRequest request = Generate<pb::RangeRequest>(user);
   const bool is_paged = !user.OneIn(4);
   if (is_paged) {
     request.set_key("u");
@@ -477,9 +479,11 @@ void ReadPagesWithLibrary(User& user) {
   const std::vector<CallStart> starts = library.Begin();
   Called<pb::RangeResponse> called{.start = starts.front()};
   int pages = 0;
-  const bool is_invalid = request.key().empty() ||
-                          !pb::RangeRequest::SortOrder_IsValid(request.sort_order()) ||
-                          !pb::RangeRequest::SortTarget_IsValid(request.sort_target());
+  const bool is_invalid =
+      request.key().empty() ||
+      std::max(request.key().size(), request.range_end().size()) > kApiKeyBytesMax ||
+      !pb::RangeRequest::SortOrder_IsValid(request.sort_order()) ||
+      !pb::RangeRequest::SortTarget_IsValid(request.sort_target());
   const net::Outcome<net::PagesRead> read = library.Traced(
       "RangePages", request.key(),
       [&] {
@@ -509,10 +513,8 @@ void ReadPagesWithLibrary(User& user) {
       user.world.probes.Count(Probe::kLibraryReadSeveralPages);
     }
   } else if (pages > 0 && read.Is(net::ErrorCause::kCompacted)) {
-    Require(user,
-            !user.store().CanRead({static_cast<std::uint64_t>(revision)}) ||
-                !called.start.has_latest_version,
-            kLibrary, "the revision was not compacted");
+    Require(user, !user.store().CanRead({static_cast<std::uint64_t>(revision)}), kLibrary,
+            "the revision was not compacted");
     return;
   } else {
     called.status = {.code = absl::StatusCode::kInvalidArgument, .text = read.not_done()->reason};
@@ -520,11 +522,10 @@ void ReadPagesWithLibrary(User& user) {
             !is_paged || user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()) ||
                 !read.Is(net::ErrorCause::kResponseTooLarge),
             kLibrary, "a page was too large, and no smaller one was requested");
-    called.error = EtcdErrorOf(read.not_done()->cause);
+    called.error = ApiErrorOf(read.not_done()->cause);
   }
-  pb::TxnRequest txn;
-  *txn.add_success()->mutable_request_range() = request;
-  CheckTxn(user, txn, AsTxn(called, &pb::ResponseOp::mutable_response_range));
+  ApiClient(user).Check(called.start, called.status,
+                        {"/etcdserverpb.KV/Range", request, called.response, {called.error}});
 }
 
 void WatchWithLibrary(User& user) {

@@ -76,10 +76,9 @@ class Contender {
  private:
   bool Exists(const net::Lock& lock) const { return user_.store().keys().contains(lock.key()); }
 
-  // Whether another operation of the plan may revoke the lease or delete the key. That excuses no early expiry.
+  // Whether another client has asked to revoke this lease or to delete its key. That excuses no early expiry.
   bool MayBeRevoked(const net::LeaseKeeper& lease) const {
-    return (HasAction(user_.world.plan, ClientAction::kRevokeAny) ||
-            HasAction(user_.world.plan, ClientAction::kDeleteAny)) &&
+    return user_.world.disturbed_leases.contains({static_cast<std::uint64_t>(lease.id())}) &&
            absl::c_none_of(user_.world.judge.reference().expiries(), [&](const auto& each) {
              return each.id.value == static_cast<std::uint64_t>(lease.id());
            });

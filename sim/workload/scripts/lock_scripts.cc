@@ -6,7 +6,7 @@
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "sim/base/pick.h"
-#include "sim/workload/scripts/auth_checker.h"
+#include "sim/workload/requests/values.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {
@@ -18,14 +18,17 @@ constexpr Property kElectionProperty = "etcd-api";
 class WaitingCall {
  public:
   WaitingCall(User& user, std::string_view method, const google::protobuf::Message& request)
-      : user_(user), checker_(user) {
-    const auto own = user.transport.headers();
-    first_ = checker_.Begin({}, /*is_local=*/false);
+      : user_(user), client_(user) {
+    first_ = user.world.judge.reference().last_index();
     auth_revision_ = user.world.judge.reference().auth().revision;
-    has_token_ = user.settings().auth != 0 && user.OneIn(2) && checker_.LogIn("root", "usual");
+    if (user.settings().auth != 0 && user.OneIn(2)) {
+      // Waiters come in bursts, and a burst of logins is rightly logged as slow.
+      user.process.Sleep(user.has_faults() ? Duration()
+                                           : user.DrawTime(user.election_timeout() * 2));
+      has_token_ = client_.LogIn("root", "usual");
+    }
     start = user.Begin(user.DrawMember());
-    stream = user.Open(start.member, method);
-    user.transport.headers() = own;
+    stream = client_.Open(start.member, method);
     stream->Write(request.SerializeAsString());
     stream->CloseWrites();
   }
@@ -33,7 +36,7 @@ class WaitingCall {
   // Records that the member has authorized the call. An earlier change of users may already have revoked the token.
   void NoteAccepted() {
     if (has_token_ && !std::exchange(is_accepted_, true)) {
-      must_outlive_token_ = !checker_.AnySince(first_, [this](const ModelAuth& auth) {
+      must_outlive_token_ = !client_.AnySince(first_, [this](const ModelAuth& auth) {
         return !auth.is_enabled || auth.revision != auth_revision_;
       });
     }
@@ -42,7 +45,7 @@ class WaitingCall {
   // Returns whether the call failed because of its token, which must not happen once it has been accepted.
   bool CheckOutlivesToken(const google::protobuf::Message& request) const {
     const net::CallStatus status = *stream->status();
-    if (!has_token_ || !IsDenial(AuthErrorOf(status.text))) {
+    if (!has_token_ || !IsDenial(Classify(status, "/v3"))) {
       return false;
     }
     const bool has_excuse =
@@ -57,7 +60,7 @@ class WaitingCall {
 
  private:
   User& user_;
-  AuthChecker checker_;
+  ApiClient client_;
   Index first_;
   std::uint64_t auth_revision_ = 0;
   bool has_token_ = false;
@@ -87,7 +90,7 @@ class Waiter {
   }
 
   // Returns whether the call succeeded.
-  bool Wait(std::string_view method, const google::protobuf::Message& request, EtcdError place_lost,
+  bool Wait(std::string_view method, const google::protobuf::Message& request, ApiError place_lost,
             google::protobuf::Message* response) {
     WaitingCall call(user_, method, request);
     start_ = call.start;
@@ -107,10 +110,10 @@ class Waiter {
       }
     }
     if (const std::optional<net::CallStatus> status = stream->status()) {
-      const EtcdError error = Classify(*status, /*has_code=*/false);
+      const ApiError error = Classify(*status, "/v3");
       const bool has_cause =
           (error == place_lost && !OwnKey().has_value()) ||
-          (error == EtcdError::kLeaseNotFound &&
+          (error == ApiError::kLeaseNotFound &&
            !user_.store().leases().contains({static_cast<std::uint64_t>(lease_)}));
       if (!has_cause && !call.CheckOutlivesToken(request)) {
         user_.CheckUnavailable(start_, *status, error, request);
@@ -222,59 +225,13 @@ bool Hold(User& user) {
   return !user.OneIn(8);
 }
 
-template <class Response>
-void Release(User& user, std::string_view method, const google::protobuf::Message& request,
-             const std::string& key, bool deletes) {
-  const bool existed = user.store().Find(key, user.store().revision()).has_value();
-  const auto called = user.Call<Response>(user.DrawMember(), method, request);
-  if (!called.ok()) {
-    user.CheckUnavailable(called, request);
-    return;
-  }
-  const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
-  const bool exists = user.store().Find(key, revision).has_value();
-  // The key may also be deleted by the expiry of its lease, or by an operator.
-  const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
-  const bool must_stay = !deletes && existed &&
-                         !HasAction(user.world.plan, ClientAction::kDeleteAny) &&
-                         user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
-  if (deletes ? exists : !exists && must_stay) {
-    user.Fail(kLockExclusion,
-              exists
-                  ? absl::StrCat("released ", key, ", but the key still exists at revision ",
-                                 revision.value)
-                  : absl::StrCat("resigned with a stale revision, which must have no effect, but ",
-                                 key, " was deleted"),
-              {LastChangeOf(user, key)});
-  }
-}
-
 void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
   v3electionpb::ProclaimRequest request;
   *request.mutable_leader() = leader;
-  request.set_value(user.UniqueValue());
-  const bool is_stale = user.OneIn(5);
-  request.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
+  request.set_value(DrawValue(user));
+  request.mutable_leader()->set_rev(leader.rev() - (user.OneIn(5) ? 1 : 0));
   request.mutable_leader()->set_lease(user.OneIn(4) ? 0 : leader.lease());
-  const auto called = user.Call<v3electionpb::ProclaimResponse>(
-      user.DrawMember(), "/v3electionpb.Election/Proclaim", request);
-  if (called.ok()) {
-    const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
-    const mvccpb::KeyValue key =
-        ToProto(user.store().Find(leader.key(), revision).value_or(kv::KeyValue()));
-    user.Require(key.value() == request.value() &&
-                     key.create_revision() == request.leader().rev() &&
-                     key.lease() == leader.lease(),
-                 kElectionProperty, called.start, "the key is " + ToText(key) + " after", request);
-    return;
-  }
-  if (IsCertain(called.error)) {
-    user.world.refused_values.insert(request.value());
-  }
-  if (called.error != EtcdError::kNotElected ||
-      !(is_stale || !user.store().Find(leader.key(), user.store().revision()).has_value())) {
-    user.CheckUnavailable(called, request);
-  }
+  ApiClient(user).Call<v3electionpb::ProclaimResponse>("/v3electionpb.Election/Proclaim", request);
 }
 
 bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyValue& key,
@@ -284,29 +241,16 @@ bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyVal
   return first.has_value() && ToProto(*first).SerializeAsString() == key.SerializeAsString();
 }
 
-void QueryLeader(User& user, const v3electionpb::LeaderRequest& request) {
-  const auto called = user.Call<v3electionpb::LeaderResponse>(
-      user.DrawMember(), "/v3electionpb.Election/Leader", request);
-  if (called.ok()) {
-    user.CheckHeader(called.start, called.response.header(), true);
-    user.Require(IsElectedAt(user, request.name(), called.response.kv(),
-                             called.response.header().revision()),
-                 kElectionProperty, called.start, "this is not the first in the queue",
-                 called.response);
-    return;
-  }
-  bool was_empty = !FirstInQueue(user, request.name(), called.start.revision).has_value();
-  for (const ModelStore::Change& change :
-       user.store().ChangesBetween(called.start.revision, user.store().revision())) {
-    was_empty = was_empty || (change.key.starts_with(request.name()) &&
-                              !FirstInQueue(user, request.name(), change.id.revision).has_value());
-  }
-  if (called.error != EtcdError::kNoElectionLeader || !was_empty) {
-    user.CheckUnavailable(called, request);
-  }
-}
-
 }  // namespace
+
+std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
+  pb::LeaseGrantRequest request;
+  request.set_id(id);
+  request.set_ttl(ttl);
+  return ApiClient(user)
+      .Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", request)
+      .response.id();
+}
 
 std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
                                          Revision revision) {
@@ -350,15 +294,14 @@ void TakeLock(User& user) {
   Waiter waiter(user, request.name());
   request.set_lease(waiter.DrawLease());
   v3lockpb::LockResponse response;
-  if (!waiter.Wait("/v3lockpb.Lock/Lock", request, EtcdError::kSessionExpired, &response)) {
+  if (!waiter.Wait("/v3lockpb.Lock/Lock", request, ApiError::kSessionExpired, &response)) {
     return;
   }
   waiter.CheckHolds(response.header(), response.key(), response);
   if (Hold(user)) {
     v3lockpb::UnlockRequest unlock;
     unlock.set_key(response.key());
-    Release<v3lockpb::UnlockResponse>(user, "/v3lockpb.Lock/Unlock", unlock, response.key(),
-                                      /*deletes=*/true);
+    ApiClient(user).Call<v3lockpb::UnlockResponse>("/v3lockpb.Lock/Unlock", unlock);
   }
 }
 
@@ -369,7 +312,7 @@ void Campaign(User& user) {
   Waiter waiter(user, request.name());
   request.set_lease(waiter.DrawLease());
   v3electionpb::CampaignResponse response;
-  if (!waiter.Wait("/v3electionpb.Election/Campaign", request, EtcdError::kNotElected, &response)) {
+  if (!waiter.Wait("/v3electionpb.Election/Campaign", request, ApiError::kNotElected, &response)) {
     return;
   }
   const v3electionpb::LeaderKey& leader = response.leader();
@@ -386,15 +329,14 @@ void Campaign(User& user) {
     *resign.mutable_leader() = leader;
     const bool is_stale = user.OneIn(8);
     resign.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
-    Release<v3electionpb::ResignResponse>(user, "/v3electionpb.Election/Resign", resign,
-                                          leader.key(), /*deletes=*/!is_stale);
+    ApiClient(user).Call<v3electionpb::ResignResponse>("/v3electionpb.Election/Resign", resign);
   }
 }
 
 void ObserveElection(User& user) {
   v3electionpb::LeaderRequest request;
   request.set_name(QueueName(user, "election"));
-  QueryLeader(user, request);
+  ApiClient(user).Call<v3electionpb::LeaderResponse>("/v3electionpb.Election/Leader", request);
   WaitingCall call(user, "/v3electionpb.Election/Observe", request);
   const CallStart& start = call.start;
   const std::unique_ptr<net::CallStream>& stream = call.stream;
@@ -415,7 +357,7 @@ void ObserveElection(User& user) {
   }
   if (const std::optional<net::CallStatus>& status = stream->status()) {
     if (!call.CheckOutlivesToken(request)) {
-      user.CheckUnavailable(start, *status, Classify(*status, /*has_code=*/false), request);
+      user.CheckUnavailable(start, *status, Classify(*status, "/v3"), request);
     }
     return;
   }

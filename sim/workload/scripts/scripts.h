@@ -8,11 +8,12 @@
 #include <string>
 
 #include "sim/check/kv/watch_responses.h"
+#include "sim/workload/requests/api_client.h"
 #include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 
-// Sends one request to etcd's KV service.
+// Sends one request to the key-value service of either API.
 void CallKv(User& user);
 // Calls RangeStream or HashKV.
 void ScanKeys(User& user);
@@ -22,17 +23,19 @@ void WatchKeys(User& user);
 void WatchUntilKilled(User& user);
 // Keeps many calls open on one connection and reads no response, until its process is killed.
 void RunStalledClient(User& user);
-// Makes one call of the Lease service.
+// Makes one call of the Lease, Lock or Election service that does not wait.
 void UseLease(User& user);
 // Holds an idle keep-alive stream, and opens another one when it ends, until its process is killed.
 void HoldKeepAliveStream(User& user);
+// Begins a lease, a wait or a stream, and checks in the liveness phase that it works.
+void RunLastingClient(User& user);
 // Waits for a lock, holds it and releases it; or gives up.
 void TakeLock(User& user);
 // Like TakeLock(), for an election with proclamations.
 void Campaign(User& user);
 // Reads an election's leader, and observes the election for a random time.
 void ObserveElection(User& user);
-// Makes one call of the Maintenance, Auth or health service, or calls MemberList.
+// Makes one call that reports on a member or maintains it.
 void Inspect(User& user);
 // Writes, overwrites and compacts a value, defragments a member, and searches its disk for the value.
 void EraseSecret(User& user);
@@ -51,7 +54,7 @@ void RunDoctor(User& user);
 void InspectUsage(User& user);
 // Makes one of the other calls of net::Client: status, snapshot, compaction, leases, or a membership change.
 void AdministerWithLibrary(User& user);
-// Sends a request that is malformed or invalid for its method.
+// Sends malformed bytes, or a request to a Cluster service that can change nothing.
 void SendInvalidRequest(User& user);
 // Changes users or roles, after enabling authentication if necessary.
 void AdministerUsers(User& user);
@@ -64,12 +67,10 @@ void RaiseAlarm(User& user);
 
 inline constexpr Property kLockExclusion = "lock-exclusion";
 
-// Returns a random range of the user's keys. With `may_be_open`, it may be unbounded.
-kv::KeyRange DrawKeys(User& user, bool may_be_open);
-pb::DeleteRangeRequest DrawDelete(User& user, bool may_be_open);
-pb::RangeRequest DrawRange(User& user);
-// `depth` limits the nesting of transactions.
-pb::TxnRequest DrawTxn(User& user, bool writes, int depth);
+// Makes a generated call of any service.
+void CallAnyMethod(User& user, ApiClient& client);
+// A member that reports ready serves reads, and a healthy one reports ready.
+void CheckReadiness(User& user);
 // Returns the name of a lock or election, whose waiters' keys form a queue. `kind` is "lock" or "election".
 std::string QueueName(const User& user, const char* kind);
 // Returns the oldest key in the queue. Its owner holds the lock or is the leader.
@@ -81,20 +82,6 @@ std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& na
 // Returns the revision that last put or deleted the key, or revision 0.
 Evidence LastChangeOf(const User& user, const std::string& key);
 KeyChange KeyChangeOf(const mvccpb::Event& event);
-// Checks the response to a request that was sent as, or is equivalent to, this transaction.
-void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnResponse>& called);
-// Wraps the response to a single operation in a transaction response.
-template <class Response>
-Called<pb::TxnResponse> AsTxn(const Called<Response>& called, Response* (pb::ResponseOp::*slot)()) {
-  Called<pb::TxnResponse> txn{
-      .start = called.start, .status = called.status, .error = called.error};
-  *txn.response.mutable_header() = called.response.header();
-  txn.response.set_succeeded(true);
-  Response& inner = *(txn.response.add_responses()->*slot)() = called.response;
-  inner.clear_header();
-  inner.mutable_header()->set_revision(called.response.header().revision());
-  return txn;
-}
 // Returns the lease ID, or 0 on failure.
 std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl);
 

@@ -11,6 +11,7 @@
 #include "sim/base/pick.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/trace/describe.h"
+#include "sim/workload/requests/generator.h"
 #include "sim/workload/scripts/resume_rules.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -20,22 +21,9 @@ namespace {
 constexpr Property kWatchProperty = "watch-events";
 constexpr Property kResumptionProperty = "watch-resumption";
 
-pb::WatchCreateRequest DrawWatch(User& user) {
-  pb::WatchCreateRequest create;
-  const kv::KeyRange keys = DrawKeys(user, /*may_be_open=*/true);
-  create.set_key(keys.key);
-  create.set_range_end(keys.end);
-  create.set_start_revision(user.OneIn(2) ? user.DrawRevision() : 0);
-  create.set_progress_notify(user.OneIn(2));
-  for (const auto filter : {pb::WatchCreateRequest::NOPUT, pb::WatchCreateRequest::NODELETE}) {
-    if (user.OneIn(6)) {
-      create.add_filters(filter);
-    }
-  }
-  create.set_prev_kv(user.OneIn(2));
-  create.set_watch_id(user.OneIn(3) ? user.random.Between(1, 3) : 0);
-  create.set_fragment(user.OneIn(2));
-  return create;
+// An empty key stands for the smallest one.
+kv::KeyRange WatchedKeys(const pb::WatchCreateRequest& request) {
+  return {request.key().empty() ? std::string(1, '\0') : request.key(), request.range_end()};
 }
 
 // Returns the events that the watch must receive for revisions [next, last].
@@ -46,11 +34,11 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
   if (last < next) {
     return events;
   }
+  const kv::KeyRange keys = WatchedKeys(request);
   for (const ModelStore::Change& change : store.ChangesBetween(next.Previous(), last)) {
     const auto filter = change.key_value.has_value() ? pb::WatchCreateRequest::NOPUT
                                                      : pb::WatchCreateRequest::NODELETE;
-    if (!ModelStore::IsIn(change.key, {request.key(), request.range_end()}) ||
-        !store.IsKnown(change) ||
+    if (!ModelStore::IsIn(change.key, keys) || !store.IsKnown(change) ||
         std::find(request.filters().begin(), request.filters().end(), filter) !=
             request.filters().end()) {
       continue;
@@ -82,7 +70,7 @@ class WatchStream {
     const Instant end = user_.process.Now() + user_.DrawTime(user_.election_timeout() * 12);
     const Duration pause =
         user_.OneIn(3) ? user_.DrawTime(user_.election_timeout() / 2) : Duration();
-    Create(DrawWatch(user_));
+    Create(Generate<pb::WatchCreateRequest>(user_));
     while (user_.process.Now() < end && !stream_->status().has_value()) {
       if (pb::WatchResponse response; User::Read(
               *stream_, std::min(end, user_.process.Now() + user_.election_timeout()), &response)) {
@@ -108,10 +96,9 @@ class WatchStream {
       Create(create);
     }
     const LivenessPhase& liveness = user_.world.liveness;
-    const bool may_be_removed =
-        user_.settings().spares > 0 || HasFault(user_.world.plan, FaultKind::kLeave);
-    while (!stream_->status().has_value() && liveness.IsTarget(start_.member) &&
-           !user_.OneIn(user_.has_faults() ? 100 : 20)) {
+    // After the faults the client stays, since switching would hide a stream that is stuck.
+    while (!stream_->status().has_value() &&
+           (user_.has_faults() ? !user_.OneIn(100) : IsOnHealthyMember())) {
       const Instant turn = user_.process.Now() + user_.election_timeout() / 2;
       if (is_slow && user_.has_faults() && !user_.OneIn(20)) {
         user_.process.Sleep(user_.election_timeout() / 2);
@@ -122,8 +109,11 @@ class WatchStream {
       }
       if (user_.has_faults()) {
         SendRandomRequest();
-      } else if (may_be_removed && !liveness.is_active() && user_.OneIn(4)) {
-        break;  // a node that does not know of its removal never catches up
+      } else if (liveness.is_active() && !liveness.Covers(checked_.time) &&
+                 liveness.Covers(user_.world.scheduler.now())) {
+        checked_ = user_.Begin(start_.member);
+        Send(Generate<pb::WatchRequest>(user_));
+        Drain();
       }
     }
     CheckEnding();
@@ -132,9 +122,12 @@ class WatchStream {
 
   // Returns the requests that resume these watches on another stream.
   std::vector<pb::WatchCreateRequest> Resumptions() const {
-    std::vector<pb::WatchCreateRequest> requests(creating_.begin(), creating_.end());
+    std::vector<pb::WatchCreateRequest> requests;
+    for (const Creation& each : creating_) {
+      requests.push_back(each.request);
+    }
     for (const auto& [id, watch] : watches_) {
-      if (!watch.is_cancelled) {
+      if (!watch.is_cancelled && !watch.is_compacted) {
         requests.emplace_back(watch.request)
             .set_start_revision(static_cast<std::int64_t>(watch.next.value));
       }
@@ -152,29 +145,57 @@ class WatchStream {
     bool is_compacted = false;
   };
 
-  void Create(const pb::WatchCreateRequest& create) {
-    pb::WatchRequest request;
-    *request.mutable_create_request() = create;
-    creating_.push_back(create);
+  struct Creation {
+    pb::WatchCreateRequest request;
+    std::vector<std::int64_t> cancels = {};  // sent before the next creation
+  };
+
+  bool IsOnHealthyMember() const {
+    return user_.world.liveness.IsTarget(start_.member) &&
+           !user_.node(start_.member).has_foreign_identity() &&
+           user_.world.judge.committed_membership().Find(start_.member) != nullptr;
+  }
+
+  void Send(const pb::WatchRequest& request) {
+    if (request.has_create_request()) {
+      creating_.push_back({request.create_request()});
+    } else if (request.has_cancel_request() && creating_.empty()) {
+      NoteCancel(request.cancel_request().watch_id());
+    } else if (request.has_cancel_request()) {
+      creating_.back().cancels.push_back(request.cancel_request().watch_id());
+    }
     stream_->Write(request.SerializeAsString());
   }
 
-  void Cancel(std::int64_t id) {
-    if (!std::exchange(watches_.at(id).is_cancelled, true)) {
-      pb::WatchRequest request;
-      request.mutable_cancel_request()->set_watch_id(id);
-      stream_->Write(request.SerializeAsString());
+  // A member ignores an unknown ID.
+  void NoteCancel(std::int64_t id) {
+    if (const auto found = watches_.find(id); found != watches_.end()) {
+      found->second.is_cancelled = true;
     }
   }
 
+  void Create(const pb::WatchCreateRequest& create) {
+    pb::WatchRequest request;
+    *request.mutable_create_request() = create;
+    Send(request);
+  }
+
+  void Cancel(std::int64_t id) {
+    pb::WatchRequest request;
+    request.mutable_cancel_request()->set_watch_id(id);
+    Send(request);
+  }
+
   void SendRandomRequest() {
-    const std::uint64_t kind = user_.random.Below(20);
-    if (kind < 2 && watches_.size() + creating_.size() < 4) {
-      Create(DrawWatch(user_));
-    } else if (kind == 2) {
-      RequestProgress();
-    } else if (kind == 3 && !watches_.empty()) {
-      Cancel(watches_.begin()->first);
+    if (is_half_closed_ || !user_.OneIn(4)) {
+      return;
+    }
+    if (!is_lasting_ && user_.OneIn(10)) {  // the watches go on
+      is_half_closed_ = true;
+      stream_->CloseWrites();
+    } else if (const auto request = Generate<pb::WatchRequest>(user_);
+               !request.has_create_request() || watches_.size() + creating_.size() < 4) {
+      Send(request);
     }
   }
 
@@ -183,8 +204,8 @@ class WatchStream {
     const Revision committed = user_.store().revision();
     const auto is_complete = [&] {
       return creating_.empty() && std::ranges::all_of(watches_, [&](const auto& each) {
-               return each.second.is_cancelled || each.second.is_compacted ||
-                      EventsDue(each.second, committed).empty();
+               return !each.second.is_cancelled &&
+                      (each.second.is_compacted || EventsDue(each.second, committed).empty());
              });
     };
     for (pb::WatchResponse response;
@@ -192,9 +213,9 @@ class WatchStream {
       Check(response);
     }
     // At cluster version 1 there is no history, and a watch of the past waits for one.
-    user_.Require(is_complete() || stream_->status().has_value() || !start_.has_latest_version ||
-                      !user_.MustProgress(start_),
-                  "progress", start_, "a watch gets no more events",
+    user_.Require(is_complete() || stream_->status().has_value() || !checked_.is_upgraded ||
+                      !user_.MustProgress(checked_),
+                  "progress", start_, "a stream lacks events or responses, with the watch",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
     AwaitProgress(committed, is_complete);
   }
@@ -206,10 +227,11 @@ class WatchStream {
       return !watch.is_cancelled && !watch.is_compacted && watch.next <= committed.Next();
     };
     // As etcd does, a member ignores a progress request while a watch of the stream is behind.
-    for (int left = 4; is_complete() && start_.has_latest_version && !watches_.empty() &&
-                       std::ranges::all_of(watches_, is_active) && progress_ < committed;
+    for (int left = 4;
+         !is_half_closed_ && is_complete() && checked_.is_upgraded && !watches_.empty() &&
+         std::ranges::all_of(watches_, is_active) && progress_ < committed;
          --left) {
-      user_.Require(left > 0 || stream_->status().has_value() || !user_.MustProgress(start_),
+      user_.Require(left > 0 || stream_->status().has_value() || !user_.MustProgress(checked_),
                     "progress", start_, "progress requests get no response beside",
                     watches_.begin()->second.request);
       if (left == 0) {
@@ -232,9 +254,22 @@ class WatchStream {
 
   void Check(const pb::WatchResponse& response) {
     if (response.created()) {
-      CheckCreated(response);
+      user_.Require(!creating_.empty(), kWatchProperty, start_, "nobody has created a watch",
+                    response);
+      const Creation creation = std::move(creating_.front());
+      creating_.pop_front();
+      CheckCreated(creation.request, response);
+      for (const std::int64_t id : creation.cancels) {
+        NoteCancel(id);
+      }
       return;
     }
+    // A response is of one kind, and has no field of another.
+    user_.Require(
+        response.cancel_reason().empty() &&
+            (response.canceled() ? response.events().empty() : response.compact_revision() == 0) &&
+            (!response.fragment() || !response.events().empty()),
+        "response-format", start_, "these fields do not belong together", response);
     if (response.watch_id() == -1) {
       user_.world.probes.Count(Probe::kWatchProgressRequested);
       progress_ = user_.CheckHeader(start_, response.header(), false);
@@ -269,17 +304,32 @@ class WatchStream {
     }
   }
 
-  void CheckCreated(const pb::WatchResponse& response) {
-    user_.Require(!creating_.empty(), kWatchProperty, start_, "nobody has created a watch",
-                  response);
-    const pb::WatchCreateRequest request = std::move(creating_.front());
-    creating_.pop_front();
+  void CheckCreated(const pb::WatchCreateRequest& request, const pb::WatchResponse& response) {
     const Revision revision = user_.CheckHeader(start_, response.header(), false);
-    const bool is_empty = !request.range_end().empty() && request.range_end() != kv::kNoEnd &&
-                          request.range_end() <= request.key();
-    const bool is_taken = request.watch_id() != 0 && watches_.contains(request.watch_id());
-    user_.Require(response.canceled() == (is_empty || is_taken), kWatchProperty, start_,
-                  ToText(response) + " is the wrong response to", request);
+    const kv::KeyRange keys = WatchedKeys(request);
+    pb::WatchResponse expected;
+    *expected.mutable_header() = response.header();
+    expected.set_created(true);
+    if (request.start_revision() < 0) {
+      expected.set_cancel_reason("etcdserver: " + Describe(ApiError::kCompacted));
+    } else if (!ModelStore::IsIn(keys.key, keys)) {
+      expected.set_cancel_reason("mvcc: watcher range is empty");
+    } else if (request.watch_id() != 0 && watches_.contains(request.watch_id())) {
+      expected.set_cancel_reason("mvcc: duplicate watch ID provided on the WatchStream");
+    }
+    expected.set_canceled(!expected.cancel_reason().empty());
+    expected.set_watch_id(expected.canceled() ? -1 : request.watch_id());
+    if (expected.watch_id() == 0) {
+      while (watches_.contains(next_id_)) {
+        ++next_id_;
+      }
+      expected.set_watch_id(next_id_++);
+    }
+    if (response.SerializeAsString() != expected.SerializeAsString()) {
+      user_.Require(false, kWatchProperty, start_,
+                    "it responds " + ToText(response) + " instead of " + ToText(expected) + " to",
+                    request);
+    }
     if (response.canceled()) {
       return;
     }
@@ -288,12 +338,8 @@ class WatchStream {
                               : Revision{static_cast<std::uint64_t>(request.start_revision())};
     ResumePoints resume(request.start_revision());
     resume.Update(response);
-    const bool is_new =
-        watches_
-            .emplace(response.watch_id(), Watch{.request = request, .next = next, .resume = resume})
-            .second;
-    user_.Require(is_new && (request.watch_id() == 0 || request.watch_id() == response.watch_id()),
-                  kWatchProperty, start_, "the watch has the wrong ID", response);
+    watches_.emplace(response.watch_id(),
+                     Watch{.request = request, .next = next, .resume = resume});
     if (user_.has_user_agent()) {
       CheckResumption(watches_.at(response.watch_id()), "if it came right after `created`");
     }
@@ -354,12 +400,12 @@ class WatchStream {
     if (!status.has_value()) {
       return;
     }
-    const EtcdError error = Classify(*status);
+    const ApiError error = Classify(*status);
     if (status->text != kStreamReset) {  // the port checks its resets
       user_.CheckUnavailable(start_, *status, error, pb::WatchRequest());
     }
     user_.Require(
-        LibrariesResumeAfter(*status) || (error == EtcdError::kNoLeader && user_.required_leader()),
+        LibrariesResumeAfter(*status) || (error == ApiError::kNoLeader && user_.required_leader()),
         kResumptionProperty, start_,
         "client libraries do not resume after \"" + status->text + "\"", pb::WatchRequest());
     if (status->text == "connection timed out" && !user_.has_user_agent()) {
@@ -399,11 +445,14 @@ class WatchStream {
 
   User& user_;
   const CallStart start_;
+  CallStart checked_ = start_;  // from when Drain() requires progress
   std::unique_ptr<net::CallStream> stream_;
-  std::deque<pb::WatchCreateRequest> creating_;
+  std::deque<Creation> creating_;
+  std::int64_t next_id_ = 0;  // for a watch without one
   std::map<std::int64_t, Watch> watches_;
   Revision progress_;  // revision of the last response to a progress request
   bool is_lasting_ = false;
+  bool is_half_closed_ = false;
 };
 
 // A get must overtake the unread lists on its connection. The lists must not time out, and must be released when their
@@ -461,7 +510,8 @@ void WatchUntilKilled(User& user) {
   const bool is_slow = user.OneIn(3);
   // With 20 watches, a slow client soon exceeds its limit of unread bytes.
   std::vector<pb::WatchCreateRequest> watches(user.OneIn(4) ? 20 : 1 + user.random.Below(3));
-  std::generate(watches.begin(), watches.end(), [&user] { return DrawWatch(user); });
+  std::generate(watches.begin(), watches.end(),
+                [&user] { return Generate<pb::WatchCreateRequest>(user); });
   std::optional<WatchStream> stream;
   user.world.watchers[user.number] = [&](Revision revision) -> std::string {
     for (const pb::WatchCreateRequest& watch : stream->Resumptions()) {

@@ -22,10 +22,11 @@ User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
       key_prefix(prefix) {}
 
 std::string User::DrawKey() {
-  return key_prefix +
-         std::to_string(key_prefix == 's'
-                            ? operation.keys[random.Below(operation.keys.size())]
-                            : random.Below(static_cast<std::uint64_t>(settings().keys)));
+  // Permissions name the keys with 'p', and must often overlap.
+  const auto keys = static_cast<std::uint64_t>(key_prefix == 'p' ? 4 : settings().keys);
+  return key_prefix + std::to_string(key_prefix == 's'
+                                         ? operation.keys[random.Below(operation.keys.size())]
+                                         : random.Below(keys));
 }
 
 NodeId User::DrawMember() {
@@ -75,11 +76,20 @@ std::int64_t User::UniqueLease() {
 }
 
 CallStart User::Begin(NodeId member) const {
-  return {.time = world.scheduler.now(),
-          .member = member,
-          .restart_count = node(member).restart_count(),
-          .revision = store().revision(),
-          .has_latest_version = world.judge.committed_membership().rules >= raft::kRulesKnown};
+  const std::int64_t upgrade = settings().upgrade;
+  const auto is_upgraded = [&](const auto& each) {
+    const NodeId id = each.first;
+    return world.liveness.IsTarget(id) &&
+           (node(id).restart_count() > 0 || (upgrade != 1 && id.value % 2 == 1));
+  };
+  return {
+      .time = world.scheduler.now(),
+      .member = member,
+      .restart_count = node(member).restart_count(),
+      .revision = store().revision(),
+      .index = world.judge.reference().last_index(),
+      .is_upgraded = upgrade == 0 ||
+                     std::ranges::all_of(world.judge.committed_membership().members, is_upgraded)};
 }
 
 void User::CountCall() const {
@@ -106,9 +116,7 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
                                                 request.SerializeAsString(), parameters);
   const Duration took = world.scheduler.now() - start.time;
-  // These wait for other users.
-  const bool may_wait =
-      method == "/v3lockpb.Lock/Lock" || (method.ends_with("/Defragment") && MayDelayDefragment());
+  const bool may_wait = method.ends_with("/Defragment") && MayDelayDefragment();
   if (MustProgress(start) && !may_wait && took > election_timeout() * 2) {
     Fail("progress",
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
@@ -117,23 +125,13 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   // No script may accept these in the liveness phase. The script checks an interrupted read against the model.
   if (method.starts_with("/etcdserverpb.") && MustProgress(start) &&
       result.status.code == absl::StatusCode::kUnavailable) {
-    if (const EtcdError error = Classify(result.status);
-        error != EtcdError::kOther && error != EtcdError::kReadInterrupted) {
+    if (const ApiError error = Classify(result.status);
+        error != ApiError::kOther && error != ApiError::kReadInterrupted) {
       CheckUnavailable(start, result.status, error, request);
     }
   }
   if (result.status.ok() && !response->ParseFromString(result.response)) {
     Fail("response-format", absl::StrCat("cannot parse the response to ", std::string(method)));
-  }
-  const auto* const field = response->GetDescriptor()->FindFieldByName("header");
-  if (MustProgress(start) && field != nullptr &&
-      field->message_type() == pb::ResponseHeader::descriptor() &&
-      response->GetReflection()->HasField(*response, field)) {
-    const auto& header = static_cast<const pb::ResponseHeader&>(
-        response->GetReflection()->GetMessage(*response, field));
-    Require(header.member_id() == member.value &&
-                NamesMember(header.member_id(), header.cluster_id(), header.raft_term()),
-            "response-format", start, "the header has another member, cluster or term", header);
   }
   return result.status;
 }
@@ -142,7 +140,7 @@ std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view meth
   CountCall();
   world.snapshots += world.liveness.is_active() && method.ends_with("/Snapshot") ? 1U : 0U;
   net::CallParameters parameters;
-  required_leader_ = OneIn(2);
+  required_leader_ = !method.starts_with("/lockstep.") && OneIn(2);
   if (required_leader_) {
     parameters.headers.emplace_back("hasleader", "true");
   }
@@ -213,32 +211,32 @@ bool User::NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t te
          term == node({id}).replica().node().current_term().value;
 }
 
-void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
+void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, ApiError error,
                             const google::protobuf::Message& request) const {
   bool has_reason = !MustProgress(start) || has_short_deadline_;
   switch (error) {
-    case EtcdError::kTransport:
+    case ApiError::kTransport:
       // The library's errors have other codes, and LibraryClient checks them.
       has_reason = has_reason || (status.code != absl::StatusCode::kDeadlineExceeded &&
                                   status.code != absl::StatusCode::kUnavailable);
       break;
-    case EtcdError::kStopped:
-    case EtcdError::kStateUnconfirmed:
-    case EtcdError::kTimedOut:
-    case EtcdError::kResponseDropped:
-    case EtcdError::kDiskStalled:
+    case ApiError::kStopped:
+    case ApiError::kStateUnconfirmed:
+    case ApiError::kTimedOut:
+    case ApiError::kResponseDropped:
+    case ApiError::kDiskStalled:
       break;
-    case EtcdError::kNoSpace:
+    case ApiError::kNoSpace:
       has_reason = MayLackSpace();
       break;
-    case EtcdError::kResponseTooLarge:
+    case ApiError::kResponseTooLarge:
       has_reason = store().bounds_replies();
       break;
-    case EtcdError::kNoLeader:  // followers forward from cluster version 4 on
-    case EtcdError::kNotCapable:
-      has_reason = has_reason || !start.has_latest_version;
+    case ApiError::kNoLeader:  // followers forward from cluster version 4 on
+    case ApiError::kNotCapable:
+      has_reason = has_reason || !start.is_upgraded;
       break;
-    case EtcdError::kTooManyRequests:
+    case ApiError::kTooManyRequests:
       has_reason = has_reason || HasTinyLimits();
       break;
     default:

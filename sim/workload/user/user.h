@@ -21,8 +21,8 @@
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
+#include "sim/check/api/transaction.h"
 #include "sim/check/judge/judge.h"
-#include "sim/check/model/etcd_model.h"
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
@@ -50,6 +50,9 @@ struct UserWorld {
   std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
   std::set<std::string> values_put_once = {};         // values written through the client library
   std::uint64_t snapshots = 0;                        // requested in the liveness phase
+  std::set<LeaseId> disturbed_leases =
+      {};  // `revoke-any` has chosen the lease, or `delete-any` one of its keys
+  std::size_t lasting_checks = 0;  // scripts for which the liveness phase must wait
   bool is_importing = false;
   std::set<std::int64_t> imported_leases = {};  // IDs in the import's target
 };
@@ -60,7 +63,10 @@ struct CallStart {
   NodeId member;
   std::uint32_t restart_count = 0;
   Revision revision;
-  bool has_latest_version = false;  // the latest cluster version was committed
+  Index index;  // the last committed entry
+  bool is_upgraded =
+      false;  // neither an old release nor a lasting fault may hold the cluster version back
+  bool is_retry = false;  // `index` is that of an earlier attempt, which may have been executed
 };
 
 // A completed call.
@@ -68,7 +74,7 @@ template <class Response>
 struct Called {
   CallStart start;
   net::CallStatus status;
-  EtcdError error = EtcdError::kNone;
+  ApiError error = ApiError::kNone;
   Response response;
 
   bool ok() const { return status.ok(); }
@@ -84,6 +90,12 @@ Response ParseAs(const std::string& bytes) {
   return response;
 }
 
+// Returns the status of a stream from which a read has returned nothing.
+inline net::CallStatus EndOf(const net::CallStream& stream) {
+  return stream.status().value_or(
+      net::CallStatus{absl::StatusCode::kDeadlineExceeded, "no response in time"});
+}
+
 class User {
  public:
   User(UserWorld& shared, Process& client, const PlannedOperation& planned, const Random& stream,
@@ -97,6 +109,9 @@ class User {
   const std::uint64_t number;  // unique in the run
   // The first letter of the keys that DrawKey() returns.
   char key_prefix;
+  // The session for generated requests, or 0, and its last sequence number.
+  std::uint64_t session = 0;
+  std::uint64_t sequence = 0;
   // The trace ID of the last client library call that returned, or 0.
   std::uint64_t library_call = 0;
   // The trace ID of the last fault injected into the library's connections, or 0.
@@ -134,9 +149,12 @@ class User {
                         const google::protobuf::Message& request) {
     Called<Response> called{.start = Begin(member)};
     called.status = CallInto(member, method, request, &called.response);
-    called.error = Classify(called.status, /*has_code=*/!method.starts_with("/v3"));
+    called.error = Classify(called.status, method);
     return called;
   }
+  net::CallStatus CallInto(NodeId member, std::string_view method,
+                           const google::protobuf::Message& request,
+                           google::protobuf::Message* response);
   // Opens a stream, sometimes with the header that requires a leader.
   std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
   // Whether this user's streams have the user agent of jetcd or of npm's etcd3.
@@ -163,7 +181,7 @@ class User {
   // Whether a header has the ID of a running node, its cluster ID and its current term.
   bool NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const;
   // Fails unless the state of the cluster explains `error`. Use it for errors that the request and the data do not.
-  void CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
+  void CheckUnavailable(const CallStart& start, const net::CallStatus& status, ApiError error,
                         const google::protobuf::Message& request) const;
   template <class Response>
   void CheckUnavailable(const Called<Response>& called,
@@ -188,10 +206,6 @@ class User {
 
  private:
   void CountCall() const;
-  net::CallStatus CallInto(NodeId member, std::string_view method,
-                           const google::protobuf::Message& request,
-                           google::protobuf::Message* response);
-
   std::int64_t uniques_ = 0;
   bool has_short_deadline_ = false;  // applies to the last call
   bool required_leader_ = false;

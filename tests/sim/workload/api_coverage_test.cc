@@ -4,7 +4,6 @@
 #include <google/protobuf/message.h>
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <memory>
 #include <set>
 #include <string>
@@ -13,6 +12,8 @@
 
 #include "sim/machine/rpc_port.h"
 #include "sim/workload/actions.h"
+#include "sim/workload/requests/calls.h"
+#include "sim/workload/requests/generator.h"
 #include "sim/world/world.h"
 #include "tests/sim/seed_search.h"
 
@@ -22,15 +23,6 @@ namespace {
 using google::protobuf::Descriptor;
 using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
-
-// `path` is "/package.Service/Method".
-const Descriptor* RequestOf(std::string_view path) {
-  std::string name(path.substr(1));
-  std::ranges::replace(name, '/', '.');
-  const auto* const method =
-      google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
-  return method == nullptr ? nullptr : method->input_type();
-}
 
 void AddFields(const Descriptor& type, std::set<std::string>* fields) {
   for (int i = 0; i < type.field_count(); ++i) {
@@ -65,35 +57,33 @@ std::set<std::string> MethodsAndFields() {
   world.Start();
   std::set<std::string> all;
   for (const auto& [path, method] : world.calls().PortAt(ClientAddressOf({1}))->methods()) {
-    const Descriptor* const request = RequestOf(path);
-    EXPECT_NE(request, nullptr) << path;
     all.insert(path);
-    if (request != nullptr) {
-      AddFields(*request, &all);
-    }
+    AddFields(*MethodAt(path).input_type(), &all);
   }
   return all;
+}
+
+TEST(ApiCoverageTest, EveryMethodHasAModelOrAScript) {
+  std::set<std::string> served = MethodsAndFields();
+  std::erase_if(served, [](const std::string& each) { return !each.starts_with('/'); });
+  std::set<std::string> covered(std::begin(kScriptedMethods), std::end(kScriptedMethods));
+  for (const std::string_view path : ModeledMethods()) {
+    EXPECT_TRUE(covered.emplace(path).second) << path;
+  }
+  EXPECT_EQ(covered, served) << "add a model in sim/check/api";
 }
 
 TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
   std::set<std::string> missing = MethodsAndFields();
   ASSERT_GT(missing.size(), 100U);
-  const SearchHints hints = {
-      {"etcdserverpb.MemberAddRequest.isLearner", AddsMembers},
-      {"lockstep.v1.AdvanceRevisionRequest.forward",
-       [](const Plan& plan) { return HasAction(plan, ClientAction::kLibraryWrite); }},
-      {"lockstep.v1.JoinClusterRequest.stay_learner", AddsMembers},
-  };
-  SearchSeeds(300, missing, hints, [&missing](Plan plan) {
+  SearchSeeds(300, missing, {}, [&missing](Plan plan) {
     std::erase_if(plan.operations,
                   [](const PlannedOperation& each) { return !RowOf(each.action).is_script(); });
     Trace trace;
     World world(plan, trace);
     world.calls().Observe([&missing](std::string_view path, std::string_view bytes) {
       missing.erase(std::string(path));
-      const std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()
-                                                 ->GetPrototype(RequestOf(path))
-                                                 ->New());
+      const std::unique_ptr<Message> request = NewMessage(MethodAt(path).input_type());
       if (request->ParseFromString(std::string(bytes))) {
         RemoveSetFields(*request, &missing);
       }
@@ -102,7 +92,7 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
   });
   EXPECT_EQ(missing, std::set<std::string>())
-      << "generate these in sim/workload/scripts or sim/workload";
+      << "give these a share in sim/workload/scripts/generated_scripts.cc";
 }
 
 }  // namespace
