@@ -195,6 +195,7 @@ namespace lockstep::sim {
   PROBE(kLibraryWriteRetried, "library write done after a lost response") \
   PROBE(kLibraryReadSeveralPages, "library read several pages") \
   PROBE(kLibraryWatchResumed, "library watch resumed") \
+  PROBE(kClientOutlastedFaults, "lease, lock or stream worked after the faults") \
   PROBE(kLibraryLockAcquired, "library acquired a lock") \
   PROBE(kImportCompleted, "import completed") \
   PROBE(kImportResumed, "import completed after an interruption") \

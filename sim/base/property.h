@@ -44,7 +44,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"watch-events", "A watch gets each event once, in order, in whole revisions, with previous values, and without gaps up to any reported revision, also when it resumes."},
   {"watch-resumption", "When a member ends a watch stream, etcd's client libraries resume it without a gap. A member resets an unread stream only if others may be waiting for it."},
   {"watch-compaction", "Compaction cancels only a watch that needs compacted history, and never one that kept up. A quiet watch can resume.", "watch_progress_us"},
-  {"etcd-api", "Responses of etcd's KV, Lease, Election and Maintenance services equal those of an independent model."},
+  {"etcd-api", "Responses and errors of both client APIs equal those of an independent model."},
   {"client-library", "The library's results equal the model's, and its pages are of one revision."},
   {"lock-exclusion", "A lock or an election has one holder."},
   {"lock-progress", "The next waiter gets a lock or an election that was released."},
