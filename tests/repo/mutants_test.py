@@ -200,9 +200,26 @@ def test_a_seed_that_fails_without_the_mutant_is_no_kill(score, tmp_path):
     simulator = tmp_path / 'lockstep-sim'
     simulator.write_text('#!/bin/sh\necho "seed 3 FAILED: progress"; echo "  stalled"; [ "$LOCKSTEP_MUTANT" = 0 ]\n')
     simulator.chmod(0o755)
-    options = types.SimpleNamespace(start_seed=1, budget=30, stall=30, shrink_seconds=0, tests=False)
+    options = types.SimpleNamespace(start_seed=1, budget=30, stall=30, shrink_seconds=0, tests=False, replay=False)
     arguments = (tmp_path, 1, score.load_mutants(['E02'])[0], options, tmp_path, tmp_path)
     assert score.measure(*arguments)['seed'] == 3
     simulator.write_text(simulator.read_text() + 'exit 1\n')
     with pytest.raises(score.Error, match='without any patch, at seed 3'):
         score.measure(*arguments)
+
+
+@pytest.mark.parametrize('recorded, update_docs, seed', [(7, False, 7), (7, True, 7), (5, False, None), (5, True, 7)])
+def test_replay_hunts_only_to_record_a_new_seed(score, tmp_path, monkeypatch, recorded, update_docs, seed):
+    simulator = tmp_path / 'lockstep-sim'
+    simulator.write_text('#!/bin/sh\ncase "$*" in *"--start-seed 7 "* | *--time*)\n'
+                         'echo "seed 7 FAILED: progress"; echo "  stalled"; exit 1 ;; esac\n')
+    simulator.chmod(0o755)
+    mutant = score.load_mutants(['E02'])[0]
+    (tmp_path / 'results.md').write_text(f'| {mutant.name} | 1 | progress | {recorded} |\n'
+                                         f'| E01-x | 1 | {score.NOT_KILLED} | 9 |\n')
+    monkeypatch.setattr(score, 'RESULTS', tmp_path / 'results.md')
+    assert score.recorded_kills() == {mutant.name: recorded}
+    options = types.SimpleNamespace(start_seed=1, budget=30, stall=30, shrink_seconds=0, tests=False, replay=True,
+                                    update_docs=update_docs)
+    result = score.measure(tmp_path, 1, mutant, options, tmp_path, tmp_path)
+    assert (result['seed'], result['replayed']) == (seed, recorded == 7)
