@@ -38,14 +38,10 @@ NodeId User::DrawMember() {
     if (has_faults() && each->running() &&
         each->replica().machine().applied_index() < world.judge.HighestApplied(each->id()) &&
         OneIn(2)) {
-      return each->id();
+      return each->number();
     }
   }
-  NodeId member{1 + random.Below(world.nodes.size())};
-  while (node(member).successor() != NodeId()) {
-    member = node(member).successor();  // the node was repaired under a new ID
-  }
-  return member;
+  return {1 + random.Below(world.nodes.size())};
 }
 
 std::int64_t User::DrawRevision() {
@@ -132,7 +128,7 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
       response->GetReflection()->HasField(*response, field)) {
     const auto& header = static_cast<const pb::ResponseHeader&>(
         response->GetReflection()->GetMessage(*response, field));
-    Require(header.member_id() == member.value &&
+    Require(header.member_id() == node(member).id().value &&
                 NamesMember(header.member_id(), header.cluster_id(), header.raft_term()),
             "response-format", start, "the header has another member, cluster or term", header);
   }
@@ -209,9 +205,9 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
 }
 
 bool User::NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const {
-  return id >= 1 && id <= world.nodes.size() && node({id}).running() &&
-         cluster == node({id}).config().raft.cluster.value &&
-         term == node({id}).replica().node().current_term().value;
+  const SimNode* const named = FindNode(world.nodes, {id});
+  return named != nullptr && named->running() && cluster == named->config().raft.cluster.value &&
+         term == named->replica().node().current_term().value;
 }
 
 void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,

@@ -174,7 +174,8 @@ class RefusalChecker : public Checker {
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body)) {
       // An acceptance excuses an unknown outcome only if the entry may have overtaken it.
-      if (reply->refusal != 0 || reply->position.index <= judge_.canonical().last_index()) {
+      if (reply->refusal != 0 || node.has_foreign_identity() ||
+          reply->position.index <= judge_.canonical().last_index()) {
         state_.relayed[reply->refusal] = state_.step + 1;
       }
     } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {

@@ -17,7 +17,8 @@ constexpr Property kStatusProperty = "health-report";
 // Whether a maintenance call needs the replica to check a permission. A member that has joined cannot know that
 // authentication is disabled until it has applied the entry that added it.
 bool MayCheckPermission(const User& user, NodeId member) {
-  return user.settings().auth != 0 || member.value > InitialMemberCount(user.settings());
+  return user.settings().auth != 0 || member.value > InitialMemberCount(user.settings()) ||
+         user.node(member).id() != member;
 }
 
 // Checks the status of a call that a member serves locally, whatever the cluster's state. Returns called.ok().
@@ -251,7 +252,7 @@ void SaveSnapshot(User& user) {
   const SimNode& member = user.node(start.member);
   const bool was_another = member.has_foreign_identity();
   const Judge& judge = user.world.judge;
-  const Index highest = judge.HighestApplied(start.member);
+  const Index highest = judge.HighestApplied(member.id());
   const bool replays = member.running() && member.replica().machine().applied_index() < highest;
   const Revision applied =
       judge.promises_are_void() ? Revision() : judge.reference().RevisionAt(highest);
