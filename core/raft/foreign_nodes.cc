@@ -9,6 +9,10 @@
 namespace lockstep::raft {
 namespace {
 
+// For this many election timeouts after a conflict, a leader's heartbeats are ignored. The limit protects the real
+// leader if the conflict came from a copy of its files.
+constexpr std::int64_t kConflictTimeouts = 10;
+
 // What the receiver of a message knows about its cluster.
 struct OwnCluster {
   NodeId self;
@@ -83,6 +87,13 @@ bool MayBeForeign(const OwnCluster& own, const Message& message) {
   const bool both_have_origin = latest.origin != Origin() && message.origin != Origin();
   return !both_have_origin && message.incarnation != Incarnation() && sender != nullptr &&
          sender->incarnation == Incarnation();
+}
+
+// Whether `message` is a heartbeat of the current term that leaves open whether the logs agree.
+bool IsUnmatchedHeartbeat(const OwnCluster& own, const Message& message) {
+  const auto* append = std::get_if<AppendEntries>(&message.body);
+  return append != nullptr && message.term == own.term && append->entries.empty() &&
+         append->previous.index < own.log.last_index();
 }
 
 // The next three functions return why the sender is foreign, or "" if they find no proof.
@@ -238,6 +249,12 @@ ForeignNodeDetector::Verdict ForeignNodeDetector::Check(const Node& node,
   const MembershipClaims::Stranger* known = claims.Find(message.from, message.incarnation);
   if (proof.empty() && known != nullptr && known->lasts) {
     proof = known->why;
+  }
+  // Following such a leader would keep the intact members from electing their own.
+  if (proof.empty() && known != nullptr && conflicting_leader_ == message.from &&
+      node.now() < known->met + node.config().election_timeout * kConflictTimeouts &&
+      IsUnmatchedHeartbeat(own, message)) {
+    return {.drop = true};
   }
   if (proof.empty()) {
     claims.Heard(message.from, message.incarnation);

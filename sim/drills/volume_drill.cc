@@ -408,10 +408,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     }
     RunFor(Seconds(3));  // the others elect a leader first, if they can
     Restart(reverted);
-    // A minority that is a quorum of its older member list may not yield after a partition (docs/reference/discovery.md).
-    if (!LeavesQuorum(reverted) || 2 * reverted.size() <= saved_.size()) {
-      MaybeDisturbNetwork();
-    }
+    MaybeDisturbNetwork();
     Observe(reverted, /*may_bootstrap=*/false);
     // A majority that has lost its votes may repeat a term. Only digests reveal that.
     CheckOneCluster(reverted, /*grace=*/LeavesQuorum(reverted) ? Duration() : Seconds(10));

@@ -587,6 +587,21 @@ TEST_F(ForeignNodeTest, UncommittedEntriesOfARepeatedTermAreNotContinued) {
   }
 }
 
+// The leader was reverted, and has won its term again in an older, smaller configuration.
+TEST_F(ForeignNodeTest, HeartbeatsOfAConflictingLeaderPreventNoElection) {
+  cluster_.Stop(1);
+  const Entry last = cluster_.node(3).log().At(cluster_.node(3).commit_index());
+  const AppendEntries conflict{.previous = {last.index, last.term},
+                               .previous_time = last.time.Next()};
+  cluster_.Receive(From(1, 3, last.term, conflict));
+  for (int i = 0; i < 20; ++i) {
+    cluster_.Receive(From(1, 3, last.term, AppendEntries()));
+    cluster_.Run(cluster_.node(3).config().election_timeout / 4);
+  }
+  EXPECT_NE(cluster_.Leader(), 0U);
+  EXPECT_FALSE(cluster_.node(3).ConflictsWithLeader());
+}
+
 TEST(ClusterUuidTest, AReplacementForAnotherClustersMemberIsRefused) {
   Membership membership = MembershipOf({{1}, {2}});
   const MembershipChange change = {
