@@ -138,6 +138,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddOutageCheckers();
   AddHealthCheckers();
   AddResourceCheckers();
+  AddUsageCheckers();
   AddProbes();
 }
 

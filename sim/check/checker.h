@@ -92,6 +92,7 @@ class Checkers {
   void AddOutageCheckers();
   void AddHealthCheckers();
   void AddResourceCheckers();
+  void AddUsageCheckers();
   void AddProbes();
 
   const CheckContext context_;

@@ -15,6 +15,7 @@ sim_src += files(
   'liveness/outages.cc',
   'liveness/resources.cc',
   'liveness/stalls.cc',
+  'liveness/usage.cc',
   'liveness/writes.cc',
   'membership/changes.cc',
   'membership/configurations.cc',

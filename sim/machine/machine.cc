@@ -134,6 +134,12 @@ Duration Latency::DrawLoad() {
       std::max(Duration(), stalled_until_ - world_.scheduler.now()) + slower_ / 2 + delay);
 }
 
+Duration Latency::TransferTime(std::uint64_t bytes) {
+  const std::int64_t rate = settings_.disk_bytes_per_second;
+  return rate == 0 ? Duration()
+                   : Occupy(Microseconds(static_cast<std::int64_t>(bytes) * 1'000'000 / rate), {});
+}
+
 Duration Latency::Occupy(Duration usual, Duration extra) {
   const SimTime end = world_.scheduler.now() + usual + extra;
   busy_until_ = std::max(busy_until_, end);
@@ -154,7 +160,7 @@ void Latency::MakePerfect() {
   settings_.disk_min_us = std::min<std::int64_t>(settings_.disk_min_us, 200);
   settings_.disk_spread_us = std::min<std::int64_t>(settings_.disk_spread_us, 200);
   settings_.load_spread_us = std::min<std::int64_t>(settings_.load_spread_us, 50);
-  settings_.disk_stall_permille = settings_.work_unit_ns = 0;
+  settings_.disk_stall_permille = settings_.work_unit_ns = settings_.disk_bytes_per_second = 0;
   stalled_until_ = state_stalled_until_ = {};
 }
 
@@ -170,7 +176,11 @@ Machine::Machine(Owner* machine_owner, NodeId machine_number,
       vfs(disk,
           (machine_number == NodeId() ? "deployed-" : "simulated-") + initial_addresses.peer.host,
           random.Child(1)),
-      process_random_(random.Child(2)) {
+      process_random_(random.Child(2)),
+      measures_heap_(settings.memory_bytes != 0) {
+  if (settings.disk_bytes != 0) {
+    disk.SetSize(static_cast<std::uint64_t>(settings.disk_bytes));
+  }
   disk.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
 }
 
@@ -185,6 +195,8 @@ void Machine::StartProcess() {
   }
   process_ =
       std::make_unique<Process>(world.scheduler, &clock, process_random_.Child(restart_count_));
+  heap_ = measures_heap_ ? std::make_unique<Heap>() : nullptr;
+  process_->heap = heap_.get();
   process_->wall_clock_error = wall_clock_error_;
   for (int i = 0; i < pauses_; ++i) {
     process_->Pause();
@@ -212,6 +224,7 @@ void Machine::KillProcess() {
   member_file_.reset();
   launcher_.reset();
   process_.reset();
+  heap_.reset();
   latency.DropQueuedWork();
   is_exiting = false;
   crash_point = CrashPoint::kNone;

@@ -16,6 +16,7 @@
 #include "server/node/base/exit_codes.h"
 #include "server/node/membership/launcher.h"
 #include "sim/base/clock.h"
+#include "sim/base/heap.h"
 #include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
@@ -64,7 +65,7 @@ class Latency {
   static constexpr Duration kPerfectThreadSwitch = Microseconds(5);
 
   Latency(const Settings& settings, MachineContext world, const Random& random)
-      : settings_(settings), world_(world), random_(random) {}
+      : planned_(settings), settings_(settings), world_(world), random_(random) {}
 
   Duration DrawLogWrite() { return DrawWrite({}); }
   Duration DrawStateWrite() { return DrawWrite(state_stalled_until_); }
@@ -72,6 +73,8 @@ class Latency {
   // Returns the delay from the end of a write until the replica is notified.
   Duration DrawLogReport() { return Microseconds(1 + random_.Between(0, settings_.disk_min_us)); }
   Duration InstallationReportDelay() const { return Microseconds(3 * settings_.load_spread_us); }
+  // Returns the time that one thread needs to read or write this many bytes.
+  Duration TransferTime(std::uint64_t bytes);
   Duration CpuTime(std::uint64_t units) const {
     return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
   }
@@ -87,11 +90,17 @@ class Latency {
   void StallState(SimTime until) { state_stalled_until_ = std::max(state_stalled_until_, until); }
   // From now on the disk is fast unless a fault slows it down, and work takes no time.
   void MakePerfect();
+  // Gives the disk and the CPU the plan's speeds again.
+  void RestoreSpeeds() {
+    settings_.disk_bytes_per_second = planned_.disk_bytes_per_second;
+    settings_.work_unit_ns = planned_.work_unit_ns;
+  }
 
  private:
   Duration DrawWrite(SimTime stalled_until);
   Duration Occupy(Duration usual, Duration extra);
 
+  const Settings planned_;
   Settings settings_;
   MachineContext world_;
   Random random_;
@@ -155,6 +164,8 @@ class Machine {
   std::uint32_t restart_count() const { return restart_count_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
+  // The heap of the process. Null if there is none, or the plan does not limit the memory.
+  Heap* heap() const { return heap_.get(); }
   server::Launcher& launcher() { return *launcher_; }
   NodeServices& services() { return *services_; }
   const NodeServices& services() const { return *services_; }
@@ -179,9 +190,11 @@ class Machine {
 
  private:
   const Random process_random_;
+  const bool measures_heap_;
   std::uint32_t restart_count_ = 0;
   int pauses_ = 0;
   Duration wall_clock_error_;
+  std::unique_ptr<Heap> heap_;
   std::unique_ptr<Process> process_;
   std::unique_ptr<server::Launcher> launcher_;
   std::unique_ptr<server::MemberFileKeeper> member_file_;

@@ -394,6 +394,7 @@ void Network::MakePerfect() {
                .cut_loses_in_flight = settings_.cut_loses_in_flight,
                .codec_permille = settings_.codec_permille,
                .late_copy = {},
+               .queue_bytes = settings_.queue_bytes,
                .reports_losses = settings_.reports_losses,
                .reports_immediately = settings_.reports_immediately};
   snapshot_loss_.clear();

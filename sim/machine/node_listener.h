@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/heap.h"
 
 namespace lockstep::server {
 class Field;
@@ -180,6 +181,7 @@ class NodeListeners {
   template <typename... Parameters, typename... Arguments>
   void Notify(void (NodeListener::*method)(const SimNode&, Parameters...),
               const Arguments&... arguments) const {
+    const HeapScope unmeasured(nullptr);
     for (NodeListener* listener : all_) {
       (listener->*method)(*node_, arguments...);
     }
@@ -189,6 +191,7 @@ class NodeListeners {
   void Notify(NodeListener::FrequentCallback callback,
               void (NodeListener::*method)(const SimNode&, Parameters...),
               const Arguments&... arguments) {
+    const HeapScope unmeasured(nullptr);
     std::vector<NodeListener*>& subscribers = subscribers_[callback];
     for (auto listener = subscribers.begin(); listener != subscribers.end();) {
       ((*listener)->*method)(*node_, arguments...);

@@ -18,6 +18,7 @@ server::AdmissionLimits WithSettings(server::AdmissionLimits limits,
                                      const server::Settings& settings) {
   const ReplicaConfig& config = settings.core;
   limits.slow_request = settings.slow_request;
+  limits.response_bytes_max = std::min(limits.response_bytes_max, settings.response_bytes_max);
   limits.pending_requests_max =
       std::min(limits.pending_requests_max, config.limits.pending_requests_max);
   limits.uncommitted_bytes_max =
@@ -54,6 +55,9 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   // Only the clients of such plans expect that a compaction may interrupt a range.
   if (settings.reply_bytes_max < Settings().reply_bytes_max && random.Child(2).Chance(1, 2)) {
     thresholds.streamed_range_bytes = 500;
+  }
+  if (settings.memory_bytes != 0) {
+    thresholds.streamed_range_bytes = ReplicaConfigOf(settings, NodeId{1}).exclusive_read_bytes;
   }
   if (settings.tiny_thresholds == 0) {
     return limits;

@@ -76,18 +76,33 @@ class RpcPort::ServerCall final : public rpc::Client {
     if (finished_) {
       return;
     }
-    if (!is_full()) {
-      last_read = port_.process_.Now();
+    CountUnread(message.size());
+    if (caller().keeps_messages_at_port) {
+      buffer_ += message;
+      return;
     }
-    unread_ += message.size();
-    if (is_full()) {
-      port_.ScheduleTick();
-    }
-    port_.network_.trace_.Add(message.size());
+    const HeapScope unmeasured(nullptr);
     port_.network_.ToClient(connection_,
                             [to = connection_, bytes = std::string(message)]() mutable {
                               to->responses.push_back(std::move(bytes));
                             });
+  }
+
+  void BeginMessage(std::size_t bytes) override {
+    const HeapScope unmeasured(nullptr);
+    if (!caller().keeps_messages_at_port) {
+      Client::BeginMessage(bytes);
+    }
+  }
+
+  void SendPart(std::unique_ptr<rpc::MessageTail> part) override {
+    if (!caller().keeps_messages_at_port) {
+      const HeapScope unmeasured(nullptr);  // the client assembles the message
+      Client::SendPart(std::move(part));
+    } else if (!finished_) {
+      CountUnread(part->bytes());
+      parts_.push_back(std::move(part));
+    }
   }
 
   void Finish(rpc::Status status) override {
@@ -109,6 +124,9 @@ class RpcPort::ServerCall final : public rpc::Client {
   }
 
   std::size_t waiting_bytes() const override {
+    if (caller().keeps_messages_at_port) {
+      return unread_;
+    }
     return unread_ * kWritableBelowBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
   }
 
@@ -150,11 +168,24 @@ class RpcPort::ServerCall final : public rpc::Client {
   bool has_message = false;
 
  private:
+  void CountUnread(std::size_t bytes) {
+    if (!is_full()) {
+      last_read = port_.process_.Now();
+    }
+    unread_ += bytes;
+    if (is_full()) {
+      port_.ScheduleTick();
+    }
+    port_.network_.trace_.Add(bytes);
+  }
+
   RpcPort& port_;
   const RpcNetwork::Connection connection_;
   const Headers headers_;
   const std::string peer_;
   std::size_t unread_ = 0;
+  std::string buffer_;
+  std::vector<std::unique_ptr<rpc::MessageTail>> parts_;
   bool finished_ = false;
 };
 
@@ -420,6 +451,7 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
     return;
   }
   if (call.status.ok()) {
+    const HeapScope unmeasured(nullptr);  // the client assembles the message
     while (call.tail != nullptr) {
       call.ContinueMessage(&call.message);
     }

@@ -25,8 +25,9 @@ Settings ProgramSettings() {
           .serves_program = true};
 }
 
-ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
-  ReplicaConfig config;
+server::Settings ServerLimitsOf(const Settings& settings, NodeId id) {
+  server::Settings server;
+  ReplicaConfig& config = server.core = {};
   config.raft.cluster = kCluster;
   config.raft.id = id;
   for (const SettingField& field : SettingFields()) {
@@ -47,7 +48,15 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
     config.digest_interval = 8;       // runs are short
     config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
   }
-  return config;
+  if (settings.memory_bytes != 0) {
+    server.memory_bytes_max = static_cast<std::uint64_t>(settings.memory_bytes);
+    server::ApplyMemoryCeiling(&server);
+  }
+  return server;
+}
+
+ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
+  return ServerLimitsOf(settings, id).core;
 }
 
 const StateMachineType* StateMachineOf(const Settings& settings) {

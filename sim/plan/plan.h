@@ -14,6 +14,7 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "server/node/base/settings.h"
 #include "sim/base/sim_time.h"
 #include "sim/plan/fault.h"
 #include "sim/plan/operation.h"
@@ -141,6 +142,26 @@ struct Settings {
   // cannot is replaced by the next spare.
   std::int64_t repair = 0;
 
+  // The size of each machine. 0: unlimited.
+  std::int64_t memory_bytes = 0;
+  std::int64_t disk_bytes = 0;
+  std::int64_t open_files = 0;
+  std::int64_t disk_bytes_per_second = 0;
+
+  // The saturated phase (sim/world/saturation.h), and its numbers of clients.
+  std::int64_t saturated_rounds = 0;
+  std::int64_t saturated_round_us = 1'000'000;
+  std::int64_t saturated_keys = 64;
+  std::int64_t saturated_value_bytes = 1000;
+  std::int64_t writers = 0;
+  std::int64_t listers = 0;
+  std::int64_t visitors = 0;
+  std::int64_t paused_watchers = 0;
+  std::int64_t paused_listers = 0;
+  std::int64_t paused_writers = 0;
+  std::int64_t bulk_keys = 0;
+  std::int64_t absence_us = 0;
+
   std::int64_t buggify = 0;  // a bit for each BuggifyPoint
 
   // Clients. An attempt times out after attempt_timeout_us, and an operation after patience_us.
@@ -215,6 +236,8 @@ struct Plan {
   friend bool operator==(const Plan&, const Plan&) = default;
 };
 
+// Returns the limits of node `id`. With Settings::memory_bytes, they are derived as in lockstepd.
+server::Settings ServerLimitsOf(const Settings& settings, NodeId id);
 ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
 
 // Returns the state machine of the plan's application, or null.

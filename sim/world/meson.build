@@ -3,5 +3,6 @@ sim_src += files(
   'liveness.cc',
   'recovery.cc',
   'run.cc',
+  'saturation.cc',
   'world.cc',
 )

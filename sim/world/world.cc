@@ -32,6 +32,7 @@ enum Stream : std::uint64_t {
   kUsers,
   kRefusedConnections,
   kBuggify,
+  kSaturation,
 };
 
 // Notifies nodes that a peer refuses connections, as lockstepd's transport does after the peer's process has exited.
@@ -257,6 +258,10 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   clients_.CheckRefusals();
   users_.CheckEnd();
   CheckHistory();
+  if (plan_.settings.saturated_rounds != 0 && MajorityIsLeft()) {
+    saturation_.emplace(*this, scheduler_, Random(plan_.seed).Child(kSaturation)).Run();
+    CheckServicesAtRest();
+  }
 }
 
 void World::Handle(const ProgramInput& input) {

@@ -32,6 +32,7 @@
 #include "sim/workload/operator.h"
 #include "sim/workload/users.h"
 #include "sim/world/backups.h"
+#include "sim/world/saturation.h"
 
 namespace lockstep::sim {
 
@@ -168,6 +169,7 @@ class World {
   bool healed_ = false;
   Backups backups_;
   std::optional<std::uint64_t> events_max_;
+  std::optional<Saturation> saturation_;
 };
 
 }  // namespace lockstep::sim

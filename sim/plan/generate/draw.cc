@@ -431,7 +431,9 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
   plan.settings = DrawSettings(parent, benchmark, plan.is_dense);
   Random focus = parent.Child(kFocus);
   const bool is_focused = plan.is_dense && budget == Budget::kWithin && focus.Chance(1, 4);
-  if (is_focused) {
+  if (Random saturated = parent.Child(kSaturated); is_focused && saturated.Chance(1, 5)) {
+    DrawSaturated(saturated, plan);
+  } else if (is_focused) {
     DrawFocus(focus, plan);
   }
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));

@@ -1,0 +1,5 @@
+sim_cold_src += files(
+  'load.cc',
+  'load_client.cc',
+  'visits.cc',
+)
