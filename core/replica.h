@@ -152,6 +152,8 @@ struct Effects {
   StepWork work;
   // Why this program cannot apply the next entry. The node is to stop; its files are intact.
   std::optional<std::string> cannot_apply;
+  // Only with raft::Config::spills_log. Each SpillRead needs a SpillLoaded().
+  std::vector<raft::SpillJob> spill_jobs = {};
 };
 
 struct PeerStatus {
@@ -211,6 +213,7 @@ struct Status {
   std::uint64_t loaded_values = 0;  // since the start
   // It has a leader, and is late in applying entries (core/replica/lag_tracker.h).
   bool is_lagging = false;
+  std::uint64_t spilled_bytes = 0;  // of the entries on disk that only followers need
 };
 
 class Replica {
@@ -269,6 +272,9 @@ class Replica {
 
   // Answers Effects::parts_wanted. `part` was read of the view with the number that was asked for.
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now);
+
+  // Delivers the result of a raft::SpillRead.
+  void SpillLoaded(raft::SpilledChunk chunk, Instant now);
 
   // Answers Effects::values_wanted.
   void ValuesRead(const ValuesLoaded& loaded, Instant now);

@@ -189,6 +189,11 @@ class Replica::Impl {
     ProcessAfterInput();
   }
 
+  void SpillLoaded(raft::SpilledChunk chunk, Instant now) {
+    node_.SpillLoaded(std::move(chunk), now);
+    ProcessAfterInput();
+  }
+
   void ValuesRead(const ValuesLoaded& loaded, Instant now) {
     node_.TimeIs(now);
     if (const std::optional<RequestId> read = loads_.Loaded(loaded)) {
@@ -230,6 +235,11 @@ class Replica::Impl {
                std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
                " that memory-bytes-max allows it");
     }
+    // Spilled entries take at most half of the free space, less the reserve.
+    const std::uint64_t unused = space.free_bytes / 2 + node_.spilled().bytes() / 2;
+    const kv::History& history = machine_.store().history();
+    node_.SetSpillSpace(unused - std::min(unused, config_.disk_reserve_bytes),
+                        history.live_bytes() + history.past_bytes());
     using Shortage = raft::Shortage;
     node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
                       : reserve_.is_short()    ? Shortage::kQuota

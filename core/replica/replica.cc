@@ -54,6 +54,7 @@ Status StatusOf(const raft::Node& node, Instant now) {
   status.durable_index = node.durable_index();
   status.commit_index = node.commit_index();
   status.log_bytes = node.log().bytes();
+  status.spilled_bytes = node.spilled().bytes();
   status.commit_time = node.commit_time();
   status.membership = node.membership();
   status.strangers = node.claims().StrangersOfLate(now);
@@ -115,6 +116,7 @@ Effects Replica::Impl::TakeEffects() {
   }
   effects.write = std::move(from_node.write);
   effects.messages = std::move(from_node.messages);
+  effects.spill_jobs = std::move(from_node.spill_jobs);
   effects.view_unused = from_node.view_unused;
   effects.parts_wanted = std::move(from_node.parts_wanted);
   effects.events.insert(effects.events.end(), std::make_move_iterator(from_node.events.begin()),
@@ -232,6 +234,9 @@ void Replica::SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant n
 void Replica::SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part,
                                Instant now) {
   impl_->SnapshotPartRead(peer, view, std::move(part), now);
+}
+void Replica::SpillLoaded(raft::SpilledChunk chunk, Instant now) {
+  impl_->SpillLoaded(std::move(chunk), now);
 }
 void Replica::ValuesRead(const ValuesLoaded& loaded, Instant now) {
   impl_->ValuesRead(loaded, now);

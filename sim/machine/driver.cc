@@ -390,6 +390,8 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
                       stored != nullptr ? stored->outcome : none);
   } else if (const auto* read = std::get_if<storage::PartRead>(&*result)) {
     listeners_.Notify(&NodeListener::ChunkRead, read->wanted);
+  } else if (std::holds_alternative<raft::SpilledChunk>(*result)) {
+    machine_.world.probes.Count(Probe::kSpilledEntriesRead);
   } else if (std::holds_alternative<storage::CloseView>(job)) {
     listeners_.Notify(&NodeListener::ViewClosed);
     state_queue_.pop_front();

@@ -37,6 +37,7 @@ class SimDriver final : public server::ReplicaLoop {
   void Stop(Duration timeout, std::function<void(bool)> done);
   // Fails all requests. No input is handled afterwards.
   void Abandon();
+  std::shared_ptr<void> PinValueFiles() { return store_.state().PinValueFiles(); }
   void ClockSteppedBack() { clock_stepped_back_ = true; }
 
   Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }

@@ -124,7 +124,8 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .incarnation = driver_.replica().node().config().incarnation,
                .links = [this] { return Stats(); },
                .started = process_.Now(),
-               .log = &log_},
+               .log = &log_,
+               .pin_value_files = [this] { return driver_.PinValueFiles(); }},
       services_(&context_, [this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {
           task();

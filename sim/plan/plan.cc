@@ -39,6 +39,8 @@ server::Settings ServerLimitsOf(const Settings& settings, NodeId id) {
       settings.lease_reads == 1 || (settings.lease_reads == 2 && id.value % 2 == 1);
   config.raft.fast_failover = settings.fast_failover != 0;
   config.raft.early_election = settings.early_election != 0;
+  config.raft.spills_log = settings.spills_log != 0;
+  config.raft.spill_bytes_max = settings.spills_log == 1 ? 0 : config.raft.spill_bytes_max;
   config.read_bytes_max = config.bounds.reply_bytes_max;
   config.state_machine = StateMachineOf(settings);
   config.history_revisions_interval = config.raft.election_timeout * 4;
@@ -130,6 +132,11 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
 
   if (random.Child(4).Chance(1, 2)) {
     raft.snapshot_log_growth_max = 200;
+  }
+
+  raft.spills_log &= random.Child(5).Chance(3, 4);
+  if (random.Child(6).Chance(1, 2)) {
+    raft.spill_bytes_max = 2000;
   }
 
   if (random.Child(20).Chance(1, 2)) {

@@ -66,6 +66,10 @@ const std::vector<SettingField>& SettingFields() {
       {"snapshot_log_bytes_max",
        "The log that a leader keeps for a follower that receives a snapshot.",
        &Settings::snapshot_log_bytes_max, 0, kMany, &Set<&R::snapshot_log_bytes_max>},
+      {"spills_log",
+       "1: a leader keeps the entries on disk that a live follower needs. 2: also those that a "
+       "silent one needs.",
+       &Settings::spills_log, 0, 2},
       {"checkpoint_entries", "Entries between checkpoints.", &Settings::checkpoint_entries, 1,
        kMany, &Set<&C::checkpoint_entries>},
       {"checkpoint_bytes", "Bytes between checkpoints.", &Settings::checkpoint_bytes, 1, kMany,

@@ -223,7 +223,7 @@ void Saturation::CheckCatchUp() {
     const Index committed = world_.judge().canonical().last_index();
     RunFor(election_timeout_ / 2);
     is_current = follower.running() && follower.replica().machine().applied_index() >= committed;
-    const std::size_t allowed = settings_.entries_retained == Settings().entries_retained ? 0 : 1;
+    const std::size_t allowed = settings_.spills_log == 2 ? 0 : 1;
     if (snapshots_.size() > allowed) {
       Fail("catch-up", follower, "was sent ", snapshots_.size(),
            " snapshots after a reboot, but needs ", allowed);

@@ -82,7 +82,7 @@ INCLUDE_EXCEPTIONS = {
         'the checker looks up in them and never iterates',
     ('sim/base/heap.cc', 'absl/container/flat_hash_map.h'): 'only sums up what it iterates',
     ('server/node/', 'atomic'): 'the real shell calls it from several threads',
-    ('storage/state/value_file.h', 'mutex'): "the real shell's load threads share the open files",
+    ('storage/state/value_file', 'mutex'): "the real shell's load threads share the open files",
     ('storage/store_disk.h', 'atomic'): 'the real shell reads the free space from several threads',
     ('server/node/datadir/directory.cc', 'absl/time/civil_time.h'): 'calendar arithmetic; no clock or time zone',
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',

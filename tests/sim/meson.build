@@ -9,6 +9,7 @@ sim_parts_tests = {
     'disk/disk_model_test.cc', 'disk/disk_sharing_test.cc', 'disk/disk_test.cc', 'disk/disk_vfs_test.cc'],
   'storage_crash' : ['disk/format_change_test.cc', 'disk/storage_crash_test.cc', 'disk/storage_lock_test.cc'],
   'value_files' : ['disk/value_files_test.cc'],
+  'spill_store' : ['disk/spill_store_test.cc'],
   'linearizability' : ['history/linearizability_given_test.cc', 'history/linearizability_proof_test.cc',
     'history/linearizability_property_test.cc', 'history/linearizability_test.cc', 'history/linearizability_windows_test.cc'],
   'history' : ['history/history_check_command_test.cc', 'history/history_file_test.cc', 'history/history_test.cc'],

@@ -164,6 +164,11 @@ class History {
   std::uint64_t erased_bytes() const { return erased_bytes_; }
   // The size of superseded versions and tombstones.
   std::uint64_t past_bytes() const { return past_bytes_; }
+  // The memory of all keys, and the length of those that are not deleted.
+  std::size_t key_bytes() const { return key_bytes_; }
+  std::size_t live_key_bytes() const { return live_key_bytes_; }
+  // A Key, its allocation, and its slots in the two indexes.
+  static constexpr std::size_t kKeyOverheadBytes = 72;
 
   // CPU prefetch hints for a key that is about to change. Call them in this order: each reads the memory that the
   // previous one prefetched.
@@ -180,8 +185,6 @@ class History {
 
  private:
   static constexpr std::size_t kKeyBytesFetched = 32;
-  // A Key, its allocation, and its slots in the two indexes.
-  static constexpr std::size_t kKeyOverheadBytes = 72;
 
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }

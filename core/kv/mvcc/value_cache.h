@@ -52,6 +52,9 @@ class ValueCache {
   std::uint64_t bytes() const { return bytes_; }
   // Whether the value of every version is in memory.
   bool has_all() const { return absent_ == 0; }
+  // For recounts.
+  std::uint64_t absent() const { return absent_; }
+  const std::deque<CachedValue>& stored() const { return stored_; }
 
  private:
   void AddStored(CachedValue value);

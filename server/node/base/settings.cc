@@ -72,8 +72,12 @@ void ApplyMemoryCeiling(Settings* settings) {
   core.index_bytes_max = ceiling / 2;
   share("cache-bytes", 16, &core.cache_bytes);
   share("answers-bytes-max", 8, &settings->response_bytes_max);
-  share("snapshot-log-bytes-max", 8, &core.raft.snapshot_log_bytes_max);
-  core.raft.snapshot_log_growth_max = ceiling / 8;
+  share("snapshot-log-bytes-max", 16, &core.raft.snapshot_log_bytes_max);
+  core.raft.snapshot_log_growth_max = 0;
+  if (settings->given.contains("entries-retained") ||
+      settings->given.contains("entries-retained-bytes")) {
+    core.raft.spill_bytes_max = 0;  // the operator has decided what an absent member may miss
+  }
   share("entries-retained-bytes", 32, &core.raft.entries_retained_bytes);
   share("queued-peer-bytes-max", 32, &settings->queued_peer_bytes_max);
   share("uncommitted-bytes-max", 32, &core.raft.uncommitted_bytes_max);

@@ -106,7 +106,8 @@ struct Settings {
                                  .id = {},
                                  .incarnation = {},
                                  .fast_failover = true,
-                                 .early_election = true},
+                                 .early_election = true,
+                                 .spills_log = true},
                         .disk_reserve_bytes = 128 << 20};
 
   // Paths of PEM files; all empty for plaintext connections.

@@ -72,8 +72,9 @@ class CounterChecker : public Checker {
       uncommitted += is_uncommitted ? entry.payload.size() : 0;
     }
     Compare(node, "bytes in its log", log.bytes(), bytes);
-    //UNCOMMITTED
-    (void)uncommitted;
+    if (raft.role() == Role::kLeader) {
+      Compare(node, "uncommitted bytes", raft.uncommitted_bytes(), uncommitted);
+    }
     return log.last_index().value - log.base().index.value;
   }
 
@@ -92,7 +93,11 @@ class CounterChecker : public Checker {
     std::uint64_t live_bytes = 0;
     std::uint64_t past_bytes = 0;
     std::uint64_t absent = 0;
+    std::uint64_t key_bytes = 0;
+    std::uint64_t live_key_bytes = 0;
     for (const auto& [name, key] : keys) {
+      key_bytes += kv::History::kKeyOverheadBytes + name.size();
+      live_key_bytes += key->newest->is_delete() ? 0 : name.size();
       for (const kv::Version* version = key->newest; version != nullptr; version = version->older) {
         ++versions;
         (version == key->newest && !version->is_delete() ? live_bytes : past_bytes) +=
@@ -102,8 +107,14 @@ class CounterChecker : public Checker {
     }
     Compare(node, "bytes of current versions", history.live_bytes(), live_bytes);
     Compare(node, "bytes of past versions", history.past_bytes(), past_bytes);
-    //CACHE
-    (void)absent;
+    Compare(node, "bytes of keys", history.key_bytes(), key_bytes);
+    Compare(node, "bytes of current keys", history.live_key_bytes(), live_key_bytes);
+    Compare(node, "values that are only on disk", history.cache().absent(), absent);
+    std::uint64_t cached_bytes = 0;
+    for (const kv::CachedValue& cached : history.cache().stored()) {
+      cached_bytes += kv::ValueCache::kOverheadBytes + cached.value.size();
+    }
+    Compare(node, "bytes in its cache", history.cache().bytes(), cached_bytes);
     return versions;
   }
 

@@ -57,6 +57,7 @@ enum Stream : std::uint64_t {
   kFaults = 100,  // plus the kind
   kFocus = 1000,
   kSaturated = 2000,
+  kSpilledLog,
 };
 
 struct Draft : Plan {

@@ -79,7 +79,7 @@ class Focus {
 
   void KeepNoLog() {
     settings_.checkpoint_entries = 1;
-    settings_.entries_retained = settings_.snapshot_log_bytes_max = 0;
+    settings_.entries_retained = settings_.snapshot_log_bytes_max = settings_.spills_log = 0;
   }
 
   void SnapshotsUnderReaders() {

@@ -54,7 +54,7 @@ void DrawAbsence(Random& random, Settings& settings) {
   settings.saturated_round_us = 100'000;
   settings.saturated_keys *= 4;
   settings.absence_us = 4'000'000;
-  settings.entries_retained = Pick(random, {5, settings.entries_retained});
+  settings.spills_log = random.Between(1, 2);
   DrawSpeeds(random, 1 << 20, settings);
 }
 
@@ -69,6 +69,7 @@ void DrawSaturated(Random random, Draft& plan) {
   settings.compressed_bytes_min = 1024;
   settings.append_bytes_max = settings.snapshot_part_bytes = settings.load_bytes = 64 << 10;
   settings.value_file_bytes_min = 32 << 10;
+  settings.spills_log = 2;
   settings.slice_units = 64;
   settings.memory_bytes = 8 << 20;
   settings.disk_bytes = 96 << 20;

@@ -50,7 +50,7 @@ TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
 
 TEST(MemoryCeilingTest, BoundsTheLogDuringASnapshot) {
   const raft::Config config = WithCeiling(256 * kMiB).core.raft;
-  EXPECT_EQ(config.snapshot_log_bytes_max + config.snapshot_log_growth_max, 64 * kMiB);
+  EXPECT_EQ(config.snapshot_log_bytes_max + config.snapshot_log_growth_max, 16 * kMiB);
 }
 
 TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {

@@ -114,7 +114,7 @@ FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_inter
        lease_reads, clock_drift_ppm, append_entries_max, append_bytes_max, appends_in_flight_max,
        window_bytes_min, held_messages_max, uncommitted_bytes_max, entries_retained,
        entries_retained_bytes, snapshot_part_bytes, snapshot_bytes_per_second, snapshot_kept,
-       snapshot_log_bytes_max, snapshot_log_growth_max)
+       snapshot_log_bytes_max, snapshot_log_growth_max, spills_log, spill_bytes_max)
 FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, request_bytes_max,
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
