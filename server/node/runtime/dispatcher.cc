@@ -248,6 +248,7 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
   }
   constexpr Duration kInterval = Milliseconds(50);
   next_cancellation_ = now + kInterval;
+  scheduler_->RemoveIdleLanes(now);
   const bool has_leader = replica.node().leader() != NodeId();
   for (const ClientRequest& request : scheduler_->TakeWaitingIf([&](const ClientRequest& each) {
          const auto* const read = std::get_if<Read>(&each.body);

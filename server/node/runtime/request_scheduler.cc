@@ -57,18 +57,22 @@ void RequestScheduler::SetMembers(std::size_t members) {
 
 RequestScheduler::Lane& RequestScheduler::LaneOf(const ClientRequest& request) {
   const std::uint64_t key = request.client ^ (std::holds_alternative<Read>(request.body) ? 1 : 0);
-  if (const auto found = lanes_.find(key); found != lanes_.end()) {
-    return found->second;
+  Lane& lane = lanes_.try_emplace(key, &responses_).first->second;
+  lane.was_used = true;
+  return lane;
+}
+
+void RequestScheduler::RemoveIdleLanes(Instant now) {
+  if (now < next_cleanup_) {
+    return;
   }
-  constexpr std::size_t kIdleLanes = 256;
-  if (lanes_.size() >= 2 * lanes_kept_ + kIdleLanes) {
-    std::erase_if(lanes_, [](const auto& each) {
-      const Lane& lane = each.second;
-      return lane.waiting.empty() && lane.in_flight == 0 && lane.used_bytes() == 0;
-    });
-    lanes_kept_ = lanes_.size();
+  next_cleanup_ = now + Seconds(2);
+  for (auto each = lanes_.begin(); each != lanes_.end();) {
+    Lane& lane = each->second;
+    const bool is_idle = !std::exchange(lane.was_used, false) && lane.waiting.empty() &&
+                         lane.in_flight == 0 && lane.used_bytes() == 0;
+    each = is_idle ? lanes_.erase(each) : std::next(each);
   }
-  return lanes_.try_emplace(key, &responses_).first->second;
 }
 
 RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,

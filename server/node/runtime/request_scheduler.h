@@ -52,6 +52,9 @@ class RequestScheduler {
   std::vector<RequestId> FindCanceled(Instant now, std::optional<Duration> lost_after,
                                       absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
+  // Forgets the clients that have been idle for some seconds. Call it regularly.
+  void RemoveIdleLanes(Instant now);
+
   // Adds the time since the last sample to the current phase of each request in flight, if a sample is due.
   void SamplePhases(const Replica& replica, Instant now);
 
@@ -75,6 +78,7 @@ class RequestScheduler {
 
     std::list<ClientRequest> waiting;
     std::uint64_t in_flight = 0;
+    bool was_used = false;  // since the last cleanup
     std::uint64_t reserved_bytes = 0;
     std::uint64_t expected_bytes = 1 << 20;  // per response; initially about the largest value
     ResponseBudget responses;                // not yet read by the client
@@ -117,7 +121,7 @@ class RequestScheduler {
   std::uint64_t log_bytes_max_ = limits_.uncommitted_bytes_max;
 
   std::map<std::uint64_t, Lane> lanes_;
-  std::size_t lanes_kept_ = 0;                 // lanes_.size() after the last cleanup
+  Instant next_cleanup_;
   std::deque<Lane*> turns_;                    // the lanes with waiting requests
   Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one
   std::map<RequestId, InFlight> in_flight_;
