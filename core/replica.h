@@ -34,6 +34,7 @@
 namespace lockstep {
 
 struct StateMachineType;
+class MemoryLedger;
 
 namespace kv {
 class Machine;
@@ -70,7 +71,7 @@ struct ReplicaConfig {
   std::uint64_t backlog_bytes_max = 64 << 20;
   // Size limit of the keys and values in the response to a read.
   std::uint64_t read_bytes_max = kv::kReplyBytesMax;
-  // Memory budget of all large reads in flight (core/replica/read_budget.h).
+  // Memory budget of all large reads in flight (core/memory/queue.h).
   std::uint64_t large_reads_bytes_max = 128 << 20;
   // How fast state.db is verified in the background. 0: never.
   std::uint64_t scrub_bytes_per_second = 1 << 20;
@@ -95,12 +96,15 @@ struct ReplicaConfig {
 
   // Reads that take more memory than this run one at a time. 0: no limit.
   std::uint64_t exclusive_read_bytes = 0;
-  // Such a read is refused if it and the index together take more memory than this. 0: no limit.
+  // Without memory_bytes_max, a read is refused if it and the index together take about this much. 0: no limit.
   std::uint64_t read_and_index_bytes_max = 0;
 
   // Once in each interval, history is compacted to this number of revisions. 0: no limit.
   std::uint64_t history_revisions = 0;
   Duration history_revisions_interval = Seconds(60);
+
+  // The memory of the whole node (core/memory/ledger.h). The limits above are caps within it. 0: no limit.
+  std::uint64_t memory_bytes_max = 0;
 };
 
 using raft::Event;
@@ -282,7 +286,7 @@ class Replica {
   // Answers Effects::maintenance.
   void Maintained(Instant now);
 
-  // The client has the response to a read with Reply::is_counted, or has left. To be told soon while
+  // The client has a response with Reply::is_counted, or has left. To be told soon while
   // awaits_taken_responses(), and otherwise before the next large read.
   void ResponseTaken(RequestId id);
   bool awaits_taken_responses() const;
@@ -319,6 +323,8 @@ class Replica {
 
   // The applied state; see kv::Machine::is_applying(). Valid until the next input.
   const kv::Machine& machine() const;
+  // The driver accounts for its own memory here too. Valid as long as the replica, even if that moves.
+  MemoryLedger& memory() const;
   // The consensus state, for invariants and oracles. Valid until the next input.
   const raft::Node& node() const;
 

@@ -56,8 +56,8 @@ std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short
   }
   CollectDelta(machine);
   last_id_ = last_id_.Next();
-  in_flight_ =
-      InFlight{last_id_, machine.applied_index(), bytes_, machine.store().history().delta_id()};
+  in_flight_ = InFlight{last_id_, machine.applied_index(), bytes_,
+                        machine.store().history().delta_id(), copied_bytes_};
   requested_ = false;
   Checkpoint checkpoint{.id = last_id_, .deltas = std::move(deltas_)};
   ResetCounters();
@@ -80,6 +80,7 @@ void Checkpoints::ResetCounters() {
   entries_ = 0;
   bytes_ = 0;
   removed_bytes_ = 0;
+  copied_bytes_ = 0;
   stagger_entries_ = 0;
   stagger_bytes_ = 0;
   deltas_.clear();

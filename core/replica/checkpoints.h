@@ -27,6 +27,11 @@ class Checkpoints {
 
   // Counts an entry that added `bytes`, and during which compaction removed `removed_bytes`.
   void EntryApplied(std::size_t bytes, std::uint64_t removed_bytes = 0);
+  // Counts bytes of that entry that are in no log entry. copied_bytes() is their total until they are stored.
+  void AddCopied(std::uint64_t bytes) { copied_bytes_ += bytes; }
+  std::uint64_t copied_bytes() const {
+    return copied_bytes_ + (in_flight_ ? in_flight_->copied_bytes : 0);
+  }
 
   void SetDiskSpace(const DiskSpace& space) {
     free_bytes_ = space.free_bytes + space.state_free_bytes;
@@ -71,6 +76,7 @@ class Checkpoints {
     Index index;
     std::uint64_t bytes = 0;  // applied since the previous checkpoint
     std::uint64_t row = 0;    // stored_row() once this checkpoint is durable
+    std::uint64_t copied_bytes = 0;
   };
 
   void CollectDelta(kv::Machine& machine);
@@ -87,6 +93,7 @@ class Checkpoints {
   std::uint64_t entries_ = 0;
   std::uint64_t bytes_ = 0;
   std::uint64_t removed_bytes_ = 0;
+  std::uint64_t copied_bytes_ = 0;
   // The first checkpoint is due earlier by these amounts.
   std::uint64_t stagger_entries_;
   std::uint64_t stagger_bytes_;

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/memory/ledger.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
@@ -41,13 +42,18 @@ class Replica::Impl {
   Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
        Random random)
       : config_(config),
+        // Reads and the index may take half of a ledger. A message is a value and its predecessor, both encoded.
+        memory_(config.memory_bytes_max != 0 ? config.memory_bytes_max
+                                             : 2 * config.read_and_index_bytes_max,
+                4 * config.limits.request_bytes_max),
         node_(std::move(node)),
         machine_(std::move(machine)),
         reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
         applier_(config.slice_units, config.load_bytes, &loads_),
-        reads_(config.read_bytes_max, config.read_and_index_bytes_max,
+        reads_(config.read_bytes_max,
                {config.slice_units, config.load_bytes, config.large_read_bytes},
-               {config.large_reads_bytes_max, config.large_read_bytes, config.exclusive_read_bytes},
+               {&memory_, config.large_reads_bytes_max, config.large_read_bytes,
+                config.exclusive_read_bytes},
                &loads_),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
@@ -56,7 +62,7 @@ class Replica::Impl {
         forwarding_(random.Next()),
         commit_notice_(config.commit_notice_delay),
         watches_(config.watch_progress_interval, config.watch_limits,
-                 {config.slice_units, config.load_bytes}, &loads_),
+                 {config.slice_units, config.load_bytes}, &loads_, &memory_),
         replay_(replay) {
     ConfigureMachine();
     // No request or heartbeat waits during startup, so apply as many slices as possible.
@@ -282,6 +288,7 @@ class Replica::Impl {
 
   std::size_t pending_requests() const { return requests_.size(); }
   const kv::Machine& machine() const { return machine_; }
+  MemoryLedger& memory() { return memory_; }
   const raft::Node& node() const { return node_; }
 
  private:
@@ -319,6 +326,14 @@ class Replica::Impl {
     }
     const std::uint64_t tombstones = history.past_bytes() / sizeof(kv::Version);
     return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
+  }
+
+  void CountMemory();
+  // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
+  std::uint64_t CopiedBytesMax() const {
+    return config_.memory_bytes_max == 0
+               ? kv::kUnlimited
+               : std::max(config_.memory_bytes_max / 32, config_.limits.request_bytes_max);
   }
 
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
@@ -442,6 +457,9 @@ class Replica::Impl {
   }
 
   ReplicaConfig config_;
+  MemoryLedger memory_;
+  MemoryHold data_memory_{memory_.meter(MemoryAccount::kData)};
+  MemoryHold raft_memory_{memory_.meter(MemoryAccount::kRaft)};
   raft::Node node_;
   kv::Machine machine_;
   DiskReserve reserve_;
@@ -470,8 +488,9 @@ class Replica::Impl {
   LagTracker lag_;
   HeldCommands held_;
   std::optional<Index>
-      log_full_at_;                // the commit index when a command exceeded uncommitted_bytes_max
-  bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
+      log_full_at_;  // the commit index when a command exceeded uncommitted_bytes_max
+  bool awaits_applied_log_ = false;  // that command instead needs all earlier entries applied
+  bool is_forwards_turn_ = false;    // the last proposed command was of this node's own client
   // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();

@@ -104,6 +104,8 @@ Effects Replica::Impl::TakeEffects() {
   effects.has_lost_value = loads_.has_lost_value();
   effects.cannot_apply = cannot_apply_;
   effects.replies = requests_.TakeReplies();
+  reads_.CountResponses(effects.replies);
+  CountMemory();
   effects.watch_answers = watches_.TakeResponses();
   if (!diverged_) {
     diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
@@ -139,6 +141,17 @@ Effects Replica::Impl::TakeEffects() {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;
+}
+
+void Replica::Impl::CountMemory() {
+  constexpr std::uint64_t kWatchBytes = 1024;
+  constexpr std::uint64_t kEntryBytes = 128;
+  data_memory_.Resize(IndexBytes() + machine_.session_reply_bytes() +
+                      kWatchBytes * watches_.size());
+  const raft::Log& log = node_.log();
+  raft_memory_.Resize(log.bytes() +
+                      kEntryBytes * (log.last_index().value - log.base().index.value) +
+                      checkpoints_.copied_bytes() + machine_.cache().bytes());
 }
 
 Status Replica::Impl::GetStatus(Instant now) const {
@@ -262,6 +275,7 @@ std::size_t Replica::pending_requests() const { return impl_->pending_requests()
 Sizes Replica::GetSizes() const { return impl_->GetSizes(); }
 
 const kv::Machine& Replica::machine() const { return impl_->machine(); }
+MemoryLedger& Replica::memory() const { return impl_->memory(); }
 const raft::Node& Replica::node() const { return impl_->node(); }
 
 }  // namespace lockstep

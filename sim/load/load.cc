@@ -102,6 +102,7 @@ void Load::StartRound() {
   StartWriters();
   StartListers();
   StartGets();
+  StartWatcher();
   StartVisitors();
 }
 
@@ -138,10 +139,28 @@ void Load::StartGets() {
       request.set_key(absl::StrCat(kLoadPrefix, 0));
       const Instant began = process_.Now();
       client.Call("KV/Range", request);
-      slowest_get_ = std::max(slowest_get_, process_.Now() - began);
+      slowest_read_ = std::max(slowest_read_, process_.Now() - began);
       process_.Sleep(Microseconds(settings_.election_timeout_us / 4));
     });
   }
+}
+
+// It shares its member with the paused clients.
+void Load::StartWatcher() {
+  Repeat([this, client = Connect(members_.front())]() mutable {
+    pb::PutRequest put;
+    put.set_key(absl::StrCat(kVisitPrefix, "watched"));
+    const auto watch = client.Open("Watch/Watch", PrefixWatchRequest(put.key().c_str(), false));
+    pb::WatchResponse response;
+    client.Read(*watch, &response);
+    while (!is_stopped_) {
+      client.Call("KV/Put", put);
+      const Instant began = process_.Now();
+      client.Read(*watch, &response);
+      slowest_read_ = std::max(slowest_read_, process_.Now() - began);
+      process_.Sleep(Microseconds(settings_.election_timeout_us / 2));
+    }
+  });
 }
 
 void Load::StartVisitors() {

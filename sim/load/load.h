@@ -47,7 +47,8 @@ class Load {
   // The completed calls of each writer and of each lister, in all rounds.
   const std::vector<std::uint64_t>& puts() const { return puts_; }
   const std::vector<std::uint64_t>& lists() const { return lists_; }
-  Duration slowest_get() const { return slowest_get_; }
+  // The longest wait for one key, or for one event.
+  Duration slowest_read() const { return slowest_read_; }
 
   static constexpr std::int64_t kCallsPerWriter = 4;
 
@@ -62,6 +63,7 @@ class Load {
   void StartWriters();
   void StartListers();
   void StartGets();
+  void StartWatcher();
   void StartVisitors();
   void StartPausedClients();
 
@@ -77,7 +79,7 @@ class Load {
   std::vector<std::unique_ptr<net::CallStream>> unread_;
   std::vector<std::uint64_t> puts_;
   std::vector<std::uint64_t> lists_;
-  Duration slowest_get_;
+  Duration slowest_read_;
 };
 
 }  // namespace lockstep::sim

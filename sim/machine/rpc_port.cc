@@ -130,7 +130,11 @@ class RpcPort::ServerCall final : public rpc::Client {
     return unread_ * kWritableBelowBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
   }
 
-  bool is_full() const { return waiting_bytes() > kWritableBelowBytes || unsent != nullptr; }
+  bool AwaitDelivery() override { return is_full(); }
+  bool is_full() const {
+    return waiting_bytes() > (caller().keeps_messages_at_port ? 0 : kWritableBelowBytes) ||
+           unsent != nullptr;
+  }
 
   void Acknowledge(std::size_t bytes) {
     const bool was_full = is_full();
@@ -307,7 +311,8 @@ void RpcPort::Tick() {
       ScheduleTick();
       continue;
     }
-    if (is_stream && last_crowded_ < call->last_read) {
+    // Lists and data may need the memory of the saturated phase's paused watchers.
+    if (is_stream && last_crowded_ < call->last_read && !call->caller().keeps_messages_at_port) {
       throw Violation(
           "watch-resumption",
           absl::StrCat("node ", machine().value, " reset an unread call of ", call->method->first,

@@ -53,6 +53,11 @@ server::Settings ServerLimitsOf(const Settings& settings, NodeId id) {
   if (settings.memory_bytes != 0) {
     server.memory_bytes_max = static_cast<std::uint64_t>(settings.memory_bytes);
     server::ApplyMemoryCeiling(&server);
+    // As on the smallest real machine.
+    config.limits.request_bytes_max =
+        std::min(config.limits.request_bytes_max, server.memory_bytes_max / 40);
+    config.watch_limits.event_bytes_max =
+        std::min(config.watch_limits.event_bytes_max, server.memory_bytes_max / 64);
   }
   return server;
 }
@@ -174,6 +179,9 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->slice_units, {2 * config->slice_units});
   draw(&config->exclusive_read_bytes, {2 * config->exclusive_read_bytes});
   draw(&config->read_and_index_bytes_max, {1 << 30});  // no run reaches it
+  if (settings.memory_bytes == 0) {  // so that writes reserve their responses during faults too
+    draw(&config->memory_bytes_max, {1 << 30});
+  }
 }
 
 std::size_t Minority(const Settings& settings) {

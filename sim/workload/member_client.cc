@@ -211,9 +211,7 @@ void MemberClient::Reshape(std::uint64_t group) {
     const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
     machine->services().context().dispatcher->Submit(
         change, PrivilegedCredentials(world_.plan.settings), machine->LocalTime() + timeout,
-        [reply](server::ReplyResult result, const server::ResponseBudget::Hold&) {
-          *reply = std::move(result);
-        });
+        [reply](server::ReplyResult result, const MemoryHold&) { *reply = std::move(result); });
     for (const Instant end = process_.Now() + timeout;
          !reply->has_value() && process_.Now() < end;) {
       Pause();

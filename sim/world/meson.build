@@ -3,6 +3,6 @@ sim_src += files(
   'liveness.cc',
   'recovery.cc',
   'run.cc',
-  'saturation.cc',
   'world.cc',
 )
+sim_cold_src += files('saturation.cc')

@@ -156,10 +156,10 @@ void Saturation::CheckShares() const {
   }
   CheckFairness("writer", load_.puts());
   CheckFairness("lister", load_.lists());
-  if (load_.slowest_get() > election_timeout_ * 2) {
-    throw Violation("fairness",
-                    Sentence("a get of one key took ", load_.slowest_get().ns / 1'000'000,
-                             " ms, more than two election timeouts"));
+  if (load_.slowest_read() > election_timeout_ * 2) {
+    throw Violation("fairness", Sentence("a get or an event of one key took ",
+                                         load_.slowest_read().ns / 1'000'000,
+                                         " ms, more than two election timeouts"));
   }
 }
 

@@ -69,9 +69,10 @@ void ApplyMemoryCeiling(Settings* settings) {
       *bound = std::min(*bound, ceiling / divisor);
     }
   };
+  core.memory_bytes_max = ceiling;
   core.index_bytes_max = ceiling / 2;
   share("cache-bytes", 16, &core.cache_bytes);
-  share("answers-bytes-max", 8, &settings->response_bytes_max);
+  share("answers-bytes-max", 4, &settings->response_bytes_max);
   share("snapshot-log-bytes-max", 16, &core.raft.snapshot_log_bytes_max);
   core.raft.snapshot_log_growth_max = 0;
   if (settings->given.contains("entries-retained") ||
@@ -93,11 +94,10 @@ void ApplyMemoryCeiling(Settings* settings) {
 
   // With small checkpoints, writes would otherwise wait for each one.
   constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
-  core.backlog_bytes_max = std::max(4 * core.checkpoint_bytes, kBacklogBytesMin);
+  core.backlog_bytes_max =
+      std::max(4 * core.checkpoint_bytes, std::min(kBacklogBytesMin, ceiling / 16));
   core.large_reads_bytes_max = settings->response_bytes_max / 2;
   core.exclusive_read_bytes = ceiling / 8;
-  constexpr std::uint64_t kProgramBytes = 48 << 20;  // its code, stacks and SQLite's caches
-  core.read_and_index_bytes_max = std::max(ceiling / 4 * 3, kProgramBytes + 1) - kProgramBytes;
   // gRPC limits a message to 2 GiB, including its framing.
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
   core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);

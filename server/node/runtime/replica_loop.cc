@@ -24,7 +24,7 @@ constexpr std::size_t kInputsPerBatch = 512;
 
 ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
                          net::Environment* environment, Duration poll_interval)
-    : Dispatcher(limits, environment),
+    : Dispatcher(limits, environment, &replica.memory()),
       poll_interval_(poll_interval),
       replica_(std::move(replica)) {}
 

@@ -564,7 +564,8 @@ bool Http2Connection::ServeWaiting() {
       continue;
     }
     stream->is_queued = false;
-    if (std::exchange(stream->awaits_writable, false) && stream->exchange != nullptr) {
+    if (stream->is_writable() && stream->exchange != nullptr) {
+      stream->awaits_writable = false;
       stream->exchange->OnWritable();
     }
     if (!stream->buffered_input.empty()) {

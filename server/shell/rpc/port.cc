@@ -108,6 +108,13 @@ struct Port::Connection {
         opened(now),
         last_received(now) {}
 
+  // Without `http2`.
+  std::size_t CountBytes() const {
+    return (socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
+           static_cast<std::size_t>(std::max<std::int64_t>(tls_bytes, 0)) + first.capacity() +
+           unsent.capacity();
+  }
+
   const std::uint64_t id;
   Socket socket;
   const std::string peer;
@@ -130,7 +137,8 @@ struct Port::Connection {
   bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
   bool is_accounted = false;   // it is in anonymous_memory_
   std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
-  bool closing = false;        // linger once all output is sent
+  MemoryHold memory;
+  bool closing = false;  // linger once all output is sent
   // When Linger() was called, or Never.
   Instant lingering_since = Instant::Never();
   std::size_t skipped = 0;  // bytes discarded since then
@@ -353,6 +361,12 @@ void Port::Open(int descriptor, bool is_plaintext) {
     close(descriptor);
     return;
   }
+  MemoryLedger& memory = *options_.memory;
+  if (memory.used(MemoryAccount::kConnections) >= memory.Attainable(MemoryAccount::kConnections)) {
+    options_.on_refused();
+    close(descriptor);
+    return;
+  }
   Socket::Tls tls;
   if (options_.start_tls != nullptr && !is_plaintext) {
     tls = options_.start_tls(descriptor);
@@ -365,6 +379,8 @@ void Port::Open(int descriptor, bool is_plaintext) {
   Connection& connection =
       *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
            .first->second;
+  // An estimate for an idle HTTP/2 connection, until the next tick.
+  connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), 32 << 10);
   const std::size_t host_connections = ++connections_by_host_[HostOf(connection.peer)];
   if (host_connections > 1 && 2 * host_connections > connections_.size() &&
       !options_.admits_greedy(descriptor)) {
@@ -462,6 +478,11 @@ bool Port::AwaitsUploadTurn(Connection& connection) {
 }
 
 void Port::StartUploadTurns() {
+  // A buffer grows by doubling, and a request is copied when it is parsed.
+  request_memory_.Resize(2 * (dependencies_.receiving_bytes + dependencies_.serving_bytes));
+  const std::uint64_t allowed =
+      request_memory_.bytes() + options_.memory->Available(MemoryAccount::kRequests);
+  uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 2, 1, options_.upload_budget_bytes));
   for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
     if (const auto found = connections_.find(id); found != connections_.end()) {
       found->second->awaits_upload = false;
@@ -678,14 +699,13 @@ void Port::Account(Connection& connection) {
     anonymous_memory_.Remove(connection.id);
     return;
   }
-  anonymous_memory_.Set(
-      connection.id, HostOf(connection.peer),
-      (connection.socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
-          static_cast<std::size_t>(std::max<std::int64_t>(connection.tls_bytes, 0)) +
-          connection.first.capacity() + connection.unsent.capacity() +
-          (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
-  const std::vector<std::uint64_t> excess =
-      anonymous_memory_.Excess(dependencies_.anonymous.bytes_max);
+  connection.memory.Resize(connection.CountBytes() +
+                           (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
+  anonymous_memory_.Set(connection.id, HostOf(connection.peer), connection.memory.bytes());
+  // Anonymous clients must leave memory for the connections of users.
+  const std::vector<std::uint64_t> excess = anonymous_memory_.Excess(
+      std::min<std::uint64_t>(dependencies_.anonymous.bytes_max,
+                              options_.memory->Attainable(MemoryAccount::kConnections) / 3));
   for (const std::uint64_t id : excess) {
     Close(*connections_.at(id));
   }
@@ -765,6 +785,12 @@ void Port::Tick() {
       continue;
     }
     connection->http2->Tick(now_);
+    if (!connection->is_accounted) {
+      if (connection->unsent.empty()) {
+        connection->unsent.shrink_to_fit();
+      }
+      connection->memory.Resize(connection->CountBytes() + connection->http2->lasting_bytes());
+    }
     if (connection->awaits_upload) {
       connection->last_received = now_;  // the response to a ping would not be read
     }

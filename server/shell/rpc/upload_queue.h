@@ -22,6 +22,7 @@ class UploadQueue {
   static constexpr Duration kTurnTimeout = Milliseconds(250);
 
   explicit UploadQueue(std::size_t budget_bytes) : budget_bytes_(budget_bytes) {}
+  void SetBudget(std::size_t bytes) { budget_bytes_ = bytes; }
 
   // Returns whether `connection`, whose incomplete large requests have a size of `request_bytes`, may be read while the
   // server holds `held_bytes` of requests. If not, it is queued, and must not be read until StartTurns() returns it.
@@ -44,7 +45,7 @@ class UploadQueue {
     Instant expires = {};
   };
 
-  const std::size_t budget_bytes_;
+  std::size_t budget_bytes_;
   std::deque<Turn> waiting_;
   std::map<std::uint64_t, Turn> active_;  // by connection
 };

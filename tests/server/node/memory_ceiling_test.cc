@@ -5,6 +5,7 @@
 #include <fstream>
 #include <string>
 
+#include "core/memory/ledger.h"
 #include "server/node/base/settings.h"
 #include "server/shell/os/memory.h"
 #include "tests/storage/temporary_folder.h"
@@ -20,15 +21,13 @@ Settings WithCeiling(std::uint64_t bytes, Settings settings = {}) {
   return settings;
 }
 
-TEST(MemoryCeilingTest, BudgetsFitUnderTheCeiling) {
+TEST(MemoryCeilingTest, AFullIndexLeavesAllMinimums) {
   for (const std::uint64_t ceiling : {64 * kMiB, 1024 * kMiB, 65'536 * kMiB}) {
-    const Settings settings = WithCeiling(ceiling);
-    const ReplicaConfig& core = settings.core;
-    EXPECT_LE(core.index_bytes_max + core.cache_bytes + settings.response_bytes_max +
-                  core.raft.snapshot_log_bytes_max + core.raft.uncommitted_bytes_max +
-                  settings.queued_peer_bytes_max + settings.queued_request_bytes_max +
-                  core.checkpoint_bytes + core.backlog_bytes_max,
-              ceiling + 4 * kMiB);
+    const ReplicaConfig core = WithCeiling(ceiling).core;
+    MemoryLedger ledger(core.memory_bytes_max, 0);
+    const MemoryHold index(ledger.meter(MemoryAccount::kData), core.index_bytes_max);
+    EXPECT_FALSE(ledger.is_short());
+    EXPECT_LT(ledger.Attainable(MemoryAccount::kLargeResponses), ceiling / 16);
   }
 }
 

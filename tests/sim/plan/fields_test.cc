@@ -127,7 +127,7 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
        slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine,
        exclusive_read_bytes, read_and_index_bytes_max, history_revisions,
-       history_revisions_interval)
+       history_revisions_interval, memory_bytes_max)
 
 void RecordFields(FieldValues& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
