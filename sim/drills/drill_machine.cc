@@ -6,6 +6,7 @@
 #include "server/node/membership/launcher.h"
 #include "server/node/membership/start.h"
 #include "sim/machine/node_services.h"
+#include "storage/state/state_jobs.h"
 #include "storage/state/value_file.h"
 
 namespace lockstep::sim {
@@ -42,6 +43,25 @@ void InjectInterruption(Disk& disk, Interruption how, std::uint64_t nth, bool ev
                        .error = IoResult::kFull,
                        .for_ever = true});
   }
+}
+
+absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state) {
+  const kv::History& history = machine.store().history();
+  const auto restore = [&](const kv::Version& version) {
+    const std::uint64_t row = version.row_id();
+    absl::StatusOr<std::vector<Bytes>> values = state.LoadValues({&row, 1});
+    if (values.ok() && !values->front().empty()) {
+      machine.cache().Restore(version, std::move(values->front()));
+      return absl::OkStatus();
+    }
+    return values.ok() ? storage::LostValueError() : values.status();
+  };
+  absl::Status status;
+  for (const kv::Version* version = history.ChangeFrom({Revision{1}, 0});
+       version != nullptr && status.ok(); version = kv::Versions::Next(version)) {
+    status = version->has_value() ? absl::OkStatus() : restore(*version);
+  }
+  return status;
 }
 
 }  // namespace
@@ -273,16 +293,6 @@ void DrillMachine::LoadValues(Started& node) const {
   if (node.data() != nullptr) {
     Check(LoadAllValues(*node.data(), node.files.store.state()));
   }
-}
-
-StandaloneNode DrillMachine::RunAsLeader(Started node, const Settings& settings) {
-  ReplicaConfig config = ReplicaConfigOf(settings, node.settings.node_id);
-  config.raft.cluster = node.settings.cluster_id();
-  config.history_age = {};
-  config.history_bytes = 0;
-  config.history_revisions = 0;
-  return {config, std::move(node.files.store), Random(random_.Next()), failure_,
-          std::move(node.files.stored)};
 }
 
 void DrillMachine::Check(const absl::Status& status) const {

@@ -1,5 +1,5 @@
-// The base class of drills that run offline commands and start a node. It has a private disk and no network, and does
-// not affect the simulated cluster.
+// The base class of drills that run offline commands on a private disk, and check which files a start accepts. It runs no
+// replica: a drill passes its disk to a Deployment for that.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
 #define LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
@@ -17,6 +17,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "core/types.h"
 #include "net/environment.h"
@@ -29,7 +30,6 @@
 #include "sim/disk/disk.h"
 #include "sim/disk/file_system.h"
 #include "sim/disk/vfs.h"
-#include "sim/machine/standalone_node.h"
 #include "sim/plan/plan.h"
 #include "storage/node_store.h"
 
@@ -53,6 +53,8 @@ server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster
 
 // Returns the paths of the value files on `disk` that are directly in `directory` and not empty.
 std::vector<std::string> ValueFilesIn(const Disk& disk, const std::filesystem::path& directory);
+
+using DrillFailure = std::function<Violation(const std::string&)>;
 
 // Returns a function that turns an error text into a Violation of `property`.
 DrillFailure FailureOf(Property property);
@@ -123,8 +125,6 @@ class DrillMachine : private net::Environment {
 
   // Loads all values into memory, so that a drill can read them. Does nothing for an empty node.
   void LoadValues(Started& node) const;
-  // Runs the replica of a cluster's only voter. It compacts only on request.
-  StandaloneNode RunAsLeader(Started node, const Settings& settings);
 
   // Throws a violation whose text is the concatenation of `why`.
   template <class... Pieces>

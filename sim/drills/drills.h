@@ -53,6 +53,9 @@ std::optional<std::string> RunBackupDrill(const storage::Identity& identity, con
 bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,
                      const Judge& judge, Random random);
 
+// If `snapshot` does not match its hash, checks that a restore refuses it, and returns true.
+bool RunCorruptRestoreDrill(const std::string& snapshot, Random random);
+
 // Flips a bit in a copy of `disk` and runs `recover --salvage`. `intact` is the state that `disk` holds.
 void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
                      server::RecoverOptions options, const kv::Image& intact, Random random);

@@ -18,7 +18,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/base/buggify.h"
-#include "core/kv/command/requests.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "server/node/datadir/directory.h"
@@ -29,6 +28,7 @@
 #include "server/node/etcd_files/records.h"
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
+#include "sim/drills/deployment.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
 #include "storage/node_store.h"
@@ -97,8 +97,8 @@ class RestoreDrill : public DrillMachine {
     CheckData(node);
     if (random().Chance(1, 3)) {
       CompareOrigins(std::move(buckets), node.files.stored.image.membership.membership.origin);
-    } else if (options_.members.members.size() == 1) {
-      Serve(std::move(node));
+    } else {
+      Serve();
     }
   }
 
@@ -428,14 +428,10 @@ class RestoreDrill : public DrillMachine {
       buckets[etcd_files::kLeaseBucket][etcd_files::BigEndian(lease.value)] =
           etcd_files::LeaseRecord(lease, Seconds(5));
     }
-    DrillMachine other(std::make_unique<Disk>(), Random(random().Next()), FailureOf("backup"),
-                       "drill-other");
-    server::RestoreOptions options = options_;
-    options.identity.node = options.members.members.rbegin()->first;
-    options.caller_holds_lock = false;
-    other.Check(RunRestore(other, WithHash(server::bolt::BytesOf(buckets)), options));
+    const std::unique_ptr<DrillMachine> other = RestoreOtherMember(
+        options_.members.members.rbegin()->first, WithHash(server::bolt::BytesOf(buckets)));
     const std::optional<server::MemberFile> known = server::ParseMemberFile(
-        other.disk().Content((options.data_dir / server::kMemberFileName).string()));
+        other->disk().Content((options_.data_dir / server::kMemberFileName).string()));
     if (!known) {
       Fail("the restore of a second member must write the file 'members', but left no valid one");
     } else if (differs && known->membership.origin == origin) {
@@ -447,18 +443,44 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  void Serve(Started started) {
-    StandaloneNode node = RunAsLeader(std::move(started), settings_);
-    const Index begin = node.replica().machine().applied_index();
-    node.RunUntil([&] { return node.replica().machine().applied_index() > begin; });
-    const kv::CommandResult done =
-        node.Execute(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
-    const auto* result = std::get_if<kv::TransactionResult>(&done);
-    if (result == nullptr || result->revision != ExpectedRevision().Next()) {
-      Fail("the first write after the restore ",
-           result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-           ", but must get revision ", ExpectedRevision().Next());
+  // Restores the other members too, or lets machines join a single one.
+  void Serve() {
+    const std::size_t members = flags_.members.size();
+    const std::size_t machines = members > 1 || random().Chance(1, 4) ? 3 : 1;
+    Settings settings = DeploymentSettings(members, machines);
+    settings.application = settings_.application;
+    Deployment cluster(settings, Random(random().Next()));
+    cluster.Note("restore ", members, " members");
+    const SimNode& node = cluster.StartOn(disk(), flags_, flags_.node_id.value - 1);
+    for (const auto& [id, member] : flags_.members) {
+      if (id != flags_.node_id) {
+        server::Settings flags = flags_;
+        flags.node_id = id;
+        cluster.StartOn(RestoreOtherMember(id, snapshot_)->disk(), flags, id.value - 1);
+      }
     }
+    if (members == 1) {
+      cluster.AwaitLeadership("backup", node);
+      if (const Revision first = cluster.PutAsMember(node, "k", "v");
+          first != ExpectedRevision().Next()) {
+        Fail("the first write after the restore ",
+             first == Revision() ? "failed" : Sentence("got revision ", first),
+             ", but must get revision ", ExpectedRevision().Next());
+      }
+    }
+    if (machines > 1) {
+      cluster.CheckReplication("backup");
+    }
+  }
+
+  std::unique_ptr<DrillMachine> RestoreOtherMember(NodeId id, std::string file) {
+    auto other = std::make_unique<DrillMachine>(std::make_unique<Disk>(), Random(random().Next()),
+                                                FailureOf("backup"), "drill-other");
+    server::RestoreOptions options = options_;
+    options.identity.node = id;
+    options.caller_holds_lock = false;
+    other->Check(RunRestore(*other, std::move(file), options));
+    return other;
   }
 
   const std::string& snapshot_;
@@ -494,6 +516,22 @@ std::optional<std::string> RunBackupDrill(const storage::Identity& identity, con
     return std::nullopt;
   }
   return WithHash(machine.Check(std::move(database)));
+}
+
+bool RunCorruptRestoreDrill(const std::string& snapshot, Random random) {
+  if (WithHash(snapshot.substr(0, snapshot.size() - server::Sha256::kBytes)) == snapshot) {
+    return false;
+  }
+  DrillMachine machine(std::make_unique<Disk>(), random, FailureOf("backup"));
+  machine.disk().Replace(kSnapshotFile, snapshot);
+  const server::Settings flags = FlagsOf("/data", kRestoredCluster, NodeId{1});
+  const server::RestoreOptions options{.data_dir = flags.data_dir,
+                                       .identity = {flags.cluster_id(), flags.node_id},
+                                       .members = flags.initial_membership()};
+  if (server::RestoreFromEtcd(machine.host(), kSnapshotFile, options).ok()) {
+    machine.Fail("a backup that does not match its hash was restored, but must be refused");
+  }
+  return true;
 }
 
 bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,

@@ -18,12 +18,16 @@ Random RandomOf(const ActiveFault& active) {
 }
 
 storage::Identity IdentityOf(const ActiveFault& active) {
-  return {active.node().config().raft.cluster, active.id};
+  return {active.node().config().raft.cluster, active.node().id()};
+}
+
+bool HasMemberFiles(const SimNode& node) {
+  return node.id() != NodeId() && !node.has_foreign_identity();
 }
 
 void RecoverCopy(ActiveFault& active) {
   const Targets& targets = active.targets;
-  if (!active.node().has_foreign_identity() &&
+  if (HasMemberFiles(active.node()) &&
       RunRecoveryDrill(IdentityOf(active), active.node().disk(), targets.plan.settings,
                        targets.judge, RandomOf(active))) {
     targets.probes.Count(Probe::kRecovered);
@@ -32,7 +36,7 @@ void RecoverCopy(ActiveFault& active) {
 
 void BackUpAndRestore(ActiveFault& active) {
   const Targets& targets = active.targets;
-  if (active.node().has_foreign_identity()) {
+  if (!HasMemberFiles(active.node())) {
     return;
   }
   const std::optional<std::string> snapshot = RunBackupDrill(

@@ -40,9 +40,9 @@ std::size_t CutGroup(ActiveFault& active, std::uint64_t group, bool both_ways) {
     inside += is_inside(i) ? 1 : 0;
     for (std::size_t j = 0; j < nodes.size(); ++j) {
       if (is_inside(i) && !is_inside(j)) {
-        Cut(active, nodes[i]->id(), nodes[j]->id());
+        Cut(active, nodes[i]->number(), nodes[j]->number());
         if (both_ways) {
-          Cut(active, nodes[j]->id(), nodes[i]->id());
+          Cut(active, nodes[j]->number(), nodes[i]->number());
         }
       }
     }
@@ -82,9 +82,9 @@ void Flap(ActiveFault& active) {
 // Calls `change`, Clog or Unclog, for all links of the node.
 void ForLinksOf(ActiveFault& active, void (Network::*change)(NodeId, NodeId)) {
   for (const std::unique_ptr<SimNode>& other : active.targets.nodes) {
-    if (other->id() != active.id) {
-      (active.targets.network.*change)(active.id, other->id());
-      (active.targets.network.*change)(other->id(), active.id);
+    if (other->number() != active.id) {
+      (active.targets.network.*change)(active.id, other->number());
+      (active.targets.network.*change)(other->number(), active.id);
     }
   }
 }

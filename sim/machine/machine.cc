@@ -5,10 +5,8 @@
 #include <variant>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "core/base/buggify.h"
 #include "core/raft/node.h"
-#include "net/status.h"
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
 #include "server/node/datadir/member_file.h"
@@ -18,34 +16,6 @@
 
 namespace lockstep::sim {
 namespace {
-
-class JoinTransport final : public net::Transport {
- public:
-  explicit JoinTransport(Machine& machine)
-      : transport_(machine.world.calls, machine.process(), {.machine = machine.number}),
-        in_doubt_(machine.joins_in_doubt) {}
-
-  net::CallResult Call(const std::string& address, std::string_view method,
-                       std::string_view request, const net::CallParameters& parameters) override {
-    const bool joins = method == "/lockstep.v1.Cluster/JoinCluster";
-    in_doubt_ += joins ? 1 : 0;  // before the call: the process may be killed in it
-    net::CallResult result = transport_.Call(address, method, request, parameters);
-    if (joins && (result.status.ok() || net::ErrorOf(result.status).certain)) {
-      --in_doubt_;
-    }
-    return result;
-  }
-
-  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
-                                                  const std::string& domain,
-                                                  Duration timeout) override {
-    return transport_.LookUp(service, domain, timeout);
-  }
-
- private:
-  SimTransport transport_;
-  std::uint64_t& in_doubt_;
-};
 
 class SimBootstrapPorts final : public server::BootstrapPorts {
  public:
@@ -71,7 +41,8 @@ class SimLauncher final : public server::Launcher, private server::EventLog {
   std::variant<server::Transports, server::StartFailure> OpenTransports(
       const server::Settings&) override {
     machine_.owner.BeforeFirstCall();
-    const auto transport = std::make_shared<JoinTransport>(machine_);
+    const auto transport = std::make_shared<SimTransport>(machine_.world.calls, machine_.process(),
+                                                          Caller{.machine = machine_.number});
     return server::Transports{.peers = transport, .clients = transport};
   }
 
@@ -173,20 +144,20 @@ Machine::Machine(Owner* machine_owner, NodeId machine_number,
       addresses(initial_addresses),
       clock(error.offset, error.drift_ppm),
       latency(settings, context, random.Child(0)),
-      vfs(disk,
-          (machine_number == NodeId() ? "deployed-" : "simulated-") + initial_addresses.peer.host,
-          random.Child(1)),
+      vfs(disk, context.name + ("-" + initial_addresses.peer.host), random.Child(1)),
       process_random_(random.Child(2)),
       measures_heap_(settings.memory_bytes != 0) {
   if (settings.disk_bytes != 0) {
     disk.SetSize(static_cast<std::uint64_t>(settings.disk_bytes));
   }
   disk.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
+  world.network.Attach(number, this);
 }
 
 Machine::~Machine() {
   disk.KillProcess();  // so that closing the databases writes nothing
   KillProcess();
+  world.network.Attach(number, nullptr);
 }
 
 void Machine::StartProcess() {

@@ -49,6 +49,7 @@ struct MachineContext {
   ProbeCounts& probes;  // coverage counters
   FaultFreePeriod& fault_free;
   RpcNetwork& calls;
+  const char* name = "simulated";  // worlds that coexist need different ones
 };
 
 // Where a planned crash strikes.
@@ -120,17 +121,16 @@ class Machine {
     virtual ~Owner() = default;
     // Opens the node's files and starts its replica. On success it must have called Serve().
     virtual std::optional<server::StartFailure> StartNode(const server::Settings& settings) = 0;
-    // Called before a starting process contacts other machines. It may block.
+    // Called before a starting process contacts other machines.
     virtual void BeforeFirstCall() {}
     virtual void Send(raft::Message message) = 0;
-    virtual bool IsConnected(NodeId peer, const std::string& address) const = 0;
     // Called after the effects were carried out, or instead if the replica has diverged. Some fields were moved from.
     virtual void OnEffects(const Effects& effects) = 0;
     // The disk has failed while the process was doing `what`. The process must stop.
     virtual void OnDiskFailure(const absl::Status& status, const char* what) = 0;
   };
 
-  // `machine_number` is the machine's number in the Network, or 0. `owner` must outlive this.
+  // `machine_number` is the machine's number in the Network. `owner` must outlive this.
   Machine(Owner* owner, NodeId machine_number, const MachineAddresses& initial_addresses,
           const Settings& settings, const ClockError& error, const Random& random,
           MachineContext context);
@@ -182,8 +182,6 @@ class Machine {
   Vfs vfs;
   SimFileSystem files{vfs};
   bool is_exiting = false;
-  // JoinCluster requests that were sent and got no response.
-  std::uint64_t joins_in_doubt = 0;
   CrashPoint crash_point = CrashPoint::kNone;
   // The power fails at this change of the disk, counted from the next write to state.db. 0: never.
   std::uint64_t cut_in_state_write = 0;

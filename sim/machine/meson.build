@@ -1,12 +1,12 @@
 sim_src += files(
   'driver.cc',
   'first_release.cc',
-  'standalone_node.cc',
   'machine.cc',
   'network.cc',
   'node.cc',
   'node_services.cc',
   'node_start.cc',
+  'peer_links.cc',
   'rpc_network.cc',
   'rpc_port.cc',
   'server_settings.cc',

@@ -78,9 +78,10 @@ class NodeListener {
   virtual void IdentityChanged(const SimNode&) {}
   // A fault may have corrupted the node's data in memory, or that corruption may have ended.
   virtual void DataAltered(const SimNode&) {}
-  // The node was started by mistake as a single-node cluster (SimNode::RunStandalone()). Its files are about to be
+  // The node was started by mistake as a single-node cluster (SimNode::ran_standalone()). Its files are about to be
   // wiped, so that it can start as the real member.
   virtual void StandaloneRunEnds(const SimNode&) {}
+  // The node has no data any more: its disk was wiped, or it has a new ID.
   virtual void DiskEmptied(const SimNode&) {}
   // The process logs a warning or an error.
   virtual void Warns(const SimNode&, std::string_view /*event*/,

@@ -122,7 +122,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .crypto = &crypto_,
                .verifies_peers = limits.verifies_peers,
                .incarnation = driver_.replica().node().config().incarnation,
-               .links = [this] { return Stats(); },
+               .links = [this] { return links_.Stats(); },
                .started = process_.Now(),
                .log = &log_,
                .pin_value_files = [this] { return driver_.PinValueFiles(); }},
@@ -133,7 +133,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
         });
       }) {
   directory_.SetMembership(driver_.replica().node().membership().membership);
-  directory_.SetTransport(this);
+  directory_.SetTransport(&links_);
 }
 
 void NodeServices::Listen() {
@@ -159,16 +159,6 @@ void NodeServices::Listen() {
           .timeouts = limits_.read_timeouts,
           .check_credentials = settings_.client_cert_auth ? services_.CredentialCheck() : nullptr,
           .denied_requests = limits_.denied_requests});
-}
-
-// Raft's messages go by node ID, so the stream need not stay open.
-void NodeServices::AcceptPeer(NodeId peer, const server::Address& address) {
-  if (server::Address& last = announced_[peer]; last != address) {
-    last = address;
-    for (const bool is_open : {true, false}) {
-      directory_.SetInbound({peer, address.ToString()}, is_open);
-    }
-  }
 }
 
 void NodeServices::ClosePorts() {
@@ -236,21 +226,6 @@ std::string NodeServices::HeldResources() const {
     }
   }
   return "";
-}
-
-std::vector<server::PeerLinkStats> NodeServices::Stats() const {
-  std::vector<server::PeerLinkStats> links;
-  for (const server::PeerTarget& peer : peers_) {
-    const auto reached = std::ranges::find_if(peer.addresses, [&](const std::string& address) {
-      return machine_.owner.IsConnected(peer.id, address);
-    });
-    const bool connected = reached != peer.addresses.end();
-    links.push_back({.peer = peer.id,
-                     .address = connected ? *reached : peer.addresses.front(),
-                     .addresses = peer.addresses,
-                     .connected = connected});
-  }
-  return links;
 }
 
 }  // namespace lockstep::sim

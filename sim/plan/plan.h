@@ -139,7 +139,7 @@ struct Settings {
   std::int64_t page_bytes = 4096;                  // SQLite page size: 512, 1024, 2048 or 4096
   std::int64_t sector_bytes = 512;                 // torn or corrupted as a unit: 512 or 4096
   std::int64_t disk_reserve_bytes = 16 << 20;      // with less free space no data is added
-  // 0 or 1: nodes with corrupt files repair themselves, and get the IDs of the spares. A node that
+  // 0 or 1: nodes with corrupt files repair themselves, and get new IDs. A node that
   // cannot is replaced by the next spare.
   std::int64_t repair = 0;
 

@@ -203,8 +203,8 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::sector_bytes, 512, 4096},
       {"disk_reserve_bytes", "With less free space, no data is added.",
        &Settings::disk_reserve_bytes, 0, kMany, &Set<&C::disk_reserve_bytes>},
-      {"repair", "1: a node with corrupt files repairs itself, under the ID of a spare.",
-       &Settings::repair, 0, 1},
+      {"repair", "1: a node with corrupt files repairs itself, under a new ID.", &Settings::repair,
+       0, 1},
       {"buggify",
        "The sum of the rare paths that nodes take now and then during the faults: "
        "1 step down, 2 shortest election timeout, 4 one entry in an append, 8 pause applying, "

@@ -40,7 +40,7 @@ sim_tests = {
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults/faults_test.cc'],
   'fields' : ['plan/fields_test.cc'],
-  'membership' : ['world/membership_test.cc'],
+  'membership' : ['world/deployment_test.cc', 'world/membership_test.cc'],
   'api_coverage' : ['workload/api_coverage_test.cc'],
   # These fork, so nothing else is in their process.
   'search' : ['hunt/hunt_test.cc', 'hunt/shrink_test.cc', 'hunt/worker_pool_test.cc'],

@@ -101,14 +101,11 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
 }
 
 void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
-  if (seen_.size() <= log.last_index().value) {
-    seen_.resize(log.last_index().value + 1);
-  }
   for (Index index = first; index <= log.last_index(); index = index.Next()) {
     const ShadowEntry& appended = *log.At(index);
     const Term term = appended.entry.term;
     const Term previous = *log.TermAt(index.Previous());
-    std::vector<Seen>& seen = seen_[index.value];
+    std::vector<Seen>& seen = seen_[index];
     const auto same =
         std::ranges::find_if(seen, [&](const Seen& other) { return other.term == term; });
     if (same == seen.end()) {
@@ -233,10 +230,7 @@ void HeardRounds::CheckCounted(NodeId leader, Term term, NodeId follower,
 }
 
 void Digests::Applied(NodeId node, const kv::Summary& summary) {
-  const std::uint64_t index = summary.applied_index.value;
-  if (seen_.size() <= index) {
-    seen_.resize(index + 1);
-  }
+  const Index index = summary.applied_index;
   std::optional<Seen>& seen = seen_[index];
   if (!seen.has_value()) {
     seen = Seen{node, summary};

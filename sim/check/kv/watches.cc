@@ -72,7 +72,7 @@ class WatchChecker : public Checker {
   }
   // A watch may see the key that alter-memory adds.
   bool IsChecked(const SimNode& node) const {
-    return !node.has_foreign_identity() && !judge_.HasSeenAlteredData();
+    return HasReference(node) && !judge_.HasSeenAlteredData();
   }
 
   struct State {
@@ -95,8 +95,8 @@ class WaiterChecker : public Checker {
     const auto* create = std::get_if<CreateWatch>(&request);
     // The names of all queues begin with "a-" (QueueName() in sim/workload).
     if (create == nullptr || !create->without_puts || !create->keys.end.empty() ||
-        !create->keys.key.starts_with("a-") || node.has_foreign_identity() ||
-        judge_.promises_are_void() || judge_.HasSeenAlteredData()) {
+        !create->keys.key.starts_with("a-") || !HasReference(node) || judge_.promises_are_void() ||
+        judge_.HasSeenAlteredData()) {
       return;
     }
     const Revision before = create->start == Revision() ? node.replica().machine().revision()

@@ -117,9 +117,10 @@ class LostWriteChecker : public Checker {
 
  private:
   bool HasAppliedLogOfLeader(const SimNode& node) const {
-    const SimNode& leader = *context_.nodes[RaftOf(node).leader().value - 1];
-    return leader.running() && RaftOf(leader).current_term() == RaftOf(node).current_term() &&
-           RaftOf(leader).log().last_index() == node.replica().machine().applied_index();
+    const SimNode* const leader = FindNode(context_.nodes, RaftOf(node).leader());
+    return leader != nullptr && leader->running() &&
+           RaftOf(*leader).current_term() == RaftOf(node).current_term() &&
+           RaftOf(*leader).log().last_index() == node.replica().machine().applied_index();
   }
 
   std::map<RequestId, Instant> arrivals_;

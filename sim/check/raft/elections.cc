@@ -191,6 +191,9 @@ class CampaignChecker : public Checker {
     if (!IsAddressedTo(node, message)) {
       return;
     }
+    if (node.has_foreign_identity() && !IsInModel(message.from)) {
+      return;  // they may have different histories, and then ignore each other
+    }
     if (const auto* vote = std::get_if<raft::RequestVote>(&message.body)) {
       const bool hears =
           heard_.has_value() && node.LocalTime() < heard_->latest + raft.config().election_timeout;
@@ -240,6 +243,11 @@ class CampaignChecker : public Checker {
     NodeId leader;   // 0 after a vote
     Duration timeout;
   };
+
+  bool IsInModel(NodeId id) const {
+    const SimNode* const node = FindNode(context_.nodes, id);
+    return node != nullptr && !node->has_foreign_identity();
+  }
 
   void Hear(const SimNode& node, NodeId leader) {
     heard_ =

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <filesystem>
 #include <map>
 #include <optional>
 #include <set>
@@ -96,10 +97,10 @@ class SpaceChecker : public Checker {
     }
     state_.short_in[message.from] = reply->short_of_space ? message.term : Term();
     const raft::Progress* const progress = SenderProgress(node, message);
+    const SimNode* const follower = FindNode(context_.nodes, message.from);
     // Responses may be reordered, and a follower may wait until it has somewhat more than the reserve.
-    const bool is_falsely_full =
-        progress != nullptr && progress->short_of_space() &&
-        context_.nodes[message.from.value - 1]->disk().room() == Disk::kPlenty;
+    const bool is_falsely_full = progress != nullptr && progress->short_of_space() &&
+                                 follower != nullptr && follower->disk().room() == Disk::kPlenty;
     SimTime& since = state_.falsely_full.try_emplace(message.from, node.now()).first->second;
     since = is_falsely_full && context_.fault_free.HasLasted(node.now() - since, node.now())
                 ? since
@@ -172,7 +173,7 @@ class SpaceChecker : public Checker {
   Index last_;  // the log's last index before the request
 };
 
-constexpr char kLogFileName[] = "log.db-entries";
+constexpr char kLogFileName[] = "/log.db-entries";
 constexpr std::uint64_t kBlockBytes = 512;
 
 // Overestimates the headers.
@@ -187,8 +188,8 @@ std::uint64_t BlocksFor(std::span<const raft::Write> writes) {
 }
 
 std::uint64_t FileBlocks(const SimNode& node) {
-  return node.disk().Exists(kLogFileName) ? node.disk().Content(kLogFileName).size() / kBlockBytes
-                                          : 0;
+  const std::string path = node.flags().data_dir + kLogFileName;
+  return node.disk().Exists(path) ? node.disk().Content(path).size() / kBlockBytes : 0;
 }
 
 // The log file reuses the space of compacted or reset entries, so it grows only with the peak of live entries.
@@ -276,6 +277,7 @@ class ValueFileChecker : public Checker {
 
   void Started(const SimNode& node) override {
     totals_.clear();
+    directory_ = (std::filesystem::path(node.flags().data_dir) / "").relative_path();
     files_ = Measure(node.disk());
   }
 
@@ -322,7 +324,10 @@ class ValueFileChecker : public Checker {
     std::set<std::uint32_t> files;
     std::uint64_t total = 0;
     for (const std::string& name : disk.List()) {
-      if (const std::optional<std::uint32_t> number = storage::ValueFileNumber(name)) {
+      if (!name.starts_with(directory_)) {
+        continue;
+      }
+      if (const auto number = storage::ValueFileNumber(name.substr(directory_.size()))) {
         files.insert(*number);
         total += disk.Content(name).size();
       }
@@ -345,6 +350,7 @@ class ValueFileChecker : public Checker {
     }
   }
 
+  std::string directory_;  // the prefix of the node's files in Disk::List()
   std::set<std::uint32_t> files_;
   std::set<std::uint64_t> totals_;  // since the start, because a measurement may arrive late
   std::uint64_t name_changes_ = 0;

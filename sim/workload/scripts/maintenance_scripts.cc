@@ -102,7 +102,7 @@ void SaveSnapshot(User& user) {
   const SimNode& member = user.node(start.member);
   const bool was_another = member.has_foreign_identity();
   const Judge& judge = user.world.judge;
-  const Index highest = judge.HighestApplied(start.member);
+  const Index highest = judge.HighestApplied(member.id());
   const bool replays = member.running() && member.replica().machine().applied_index() < highest;
   const Revision applied =
       judge.promises_are_void() ? Revision() : judge.reference().RevisionAt(highest);
