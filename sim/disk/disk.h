@@ -73,6 +73,7 @@ class Disk {
   Disk(const Disk&) = delete;
   Disk& operator=(const Disk&) = delete;
 
+  std::uint64_t sector_bytes() const { return sector_bytes_; }
   void SetSectorBytes(std::uint64_t bytes) { sector_bytes_ = bytes; }
 
   // ---- For the process ----

@@ -41,8 +41,7 @@ Deployment::Deployment(const Settings& settings, const Random& random)
       judge_(static_cast<std::size_t>(settings.nodes), ignored_probes_),
       client_(scheduler_, nullptr, random.Child(2)),
       transport_(calls_, client_, {}) {
-  const MachineContext context{scheduler_,  network_, trace_,    ignored_probes_,
-                               fault_free_, calls_,   "deployed"};
+  const MachineContext context{scheduler_, network_, trace_, ignored_probes_, fault_free_, calls_};
   for (std::size_t i = 0; std::cmp_less(i, settings.nodes); ++i) {
     nodes_.push_back(std::make_unique<SimNode>(NodeId{i + 1}, settings, ClockError(),
                                                random.Child(3).Child(i), context,
@@ -93,7 +92,25 @@ void Deployment::LeaveModel() {
   }
 }
 
-void Deployment::RunNext() {
+StartProgress Deployment::StartUntilOpen(SimNode& node, server::Settings flags) {
+  StartProgress progress;
+  node.Deploy(std::move(flags));
+  if (!node.disk().alive()) {
+    return progress;  // it was killed before its first step
+  }
+  node.StartUntilOpen(&progress);
+  for (const SimTime end = scheduler_.now() + Seconds(10);
+       !node.machine().is_exiting && !scheduler_.empty() && scheduler_.now() < end;) {
+    HandleNextEvent();
+  }
+  if (!node.machine().is_exiting) {
+    node.disk().KillProcess();
+  }
+  node.EndProcess();
+  return progress;
+}
+
+void Deployment::HandleNextEvent() {
   try {
     if (const Event event = scheduler_.Pop(); event.kind == EventKind::kCallback) {
       scheduler_.RunCallback(event);
@@ -105,6 +122,10 @@ void Deployment::RunNext() {
     throw Violation::OfApplication(violation.property(),
                                    absl::StrCat("in a drill (", steps_, "), ", violation.what()));
   }
+}
+
+void Deployment::RunNext() {
+  HandleNextEvent();
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     if (node->crash_is_due()) {
       node->Kill();

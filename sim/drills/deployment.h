@@ -65,6 +65,9 @@ class Deployment {
   void Start(SimNode& node, server::Settings flags);
   // Starts machine `number` on a copy of `disk`, whose files begin the cluster, with the deployment's timeouts and limits.
   SimNode& StartOn(const Disk& disk, server::Settings flags, std::size_t number = 0);
+  // Runs one start until the node has opened its files or exits. Kills a process that keeps waiting for other machines.
+  // REQUIRES: !node.has_process().
+  StartProgress StartUntilOpen(SimNode& node, server::Settings flags);
   // The Judge models one history. Call this before an accident may begin a second one: only the checks of each node's own
   // steps remain.
   void LeaveModel();
@@ -148,7 +151,8 @@ class Deployment {
   // Throws Violation unless `status` is OK.
   void Check(const absl::Status& status) const;
 
-  net::Environment& environment() { return client_; }
+  // The process of the client and of the operator's commands.
+  Process& environment() { return client_; }
 
  private:
   struct WatchCollector final : server::WatchSink {
@@ -162,6 +166,8 @@ class Deployment {
 
   server::Settings CommonFlags(std::size_t number, std::size_t site);
   void StartAfter(Duration delay, SimNode& node);
+  void HandleNextEvent();
+  // Also restarts the nodes that have exited.
   void RunNext();
 
   const Plan plan_;  // without faults and operations

@@ -31,8 +31,8 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "sim/drills/deployment.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
@@ -45,11 +45,11 @@ constexpr char kNewCluster[] = "recovered";
 constexpr std::uint64_t kRecoverySteps = 90;
 constexpr std::uint32_t kFileMode = 0640;
 
-class RecoveryDrill : public DrillMachine {
+class RecoveryDrill : public OfflineDrill {
  public:
   RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
                 const Judge& judge, Random random)
-      : DrillMachine(disk.Clone(), random,
+      : OfflineDrill(disk, random,
                      FailureOf("recovery", "in a recovery from the files", identity.node)),
         identity_(identity),
         node_(identity.node),
@@ -203,8 +203,8 @@ class RecoveryDrill : public DrillMachine {
           "an interrupted recovery changed the old files, but had not made a complete copy of "
           "them");
     }
-    const std::unique_ptr<DrillMachine> fork = Fork();
-    std::optional<Started> started = fork->StartWithEachStatFailing(flags_);
+    const std::unique_ptr<OfflineDrill> fork = Fork();
+    std::optional<OpenedNode> started = fork->StartWithEachStatFailing(flags_);
     if (started && started->data() != nullptr) {
       fork->disk().DisarmFaults();
       fork->LoadValues(*started);
@@ -269,7 +269,7 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // The new single-node cluster must hold the old data, elect its only voter, commit, and handle the old clients.
-  void CheckNewCluster(Started started) {
+  void CheckNewCluster(OpenedNode started) {
     if (started.data() == nullptr) {
       Fail("the recovered node started empty");
     }

@@ -29,8 +29,8 @@
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
 #include "sim/drills/deployment.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "storage/node_store.h"
 #include "storage/snapshot/state_reader.h"
 #include "storage/status.h"
@@ -63,11 +63,11 @@ absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_b
   return database;
 }
 
-class RestoreDrill : public DrillMachine {
+class RestoreDrill : public OfflineDrill {
  public:
   RestoreDrill(const std::string& snapshot, const Settings& settings, const Judge& judge,
                Random random)
-      : DrillMachine(std::make_unique<Disk>(), random, FailureOf("backup")),
+      : OfflineDrill(Disk(), random, FailureOf("backup")),
         snapshot_(snapshot),
         settings_(settings),
         judge_(judge) {}
@@ -93,7 +93,7 @@ class RestoreDrill : public DrillMachine {
     }
     CutPower(CrashMode::kDropAll);
     CheckDirectory();
-    Started node = StartOrFail("the restored node", flags_);
+    OpenedNode node = StartOrFail("the restored node", flags_);
     CheckData(node);
     if (random().Chance(1, 3)) {
       CompareOrigins(std::move(buckets), node.files.stored.image.membership.membership.origin);
@@ -152,7 +152,7 @@ class RestoreDrill : public DrillMachine {
     disk().SetUser(options_.inherits_owner ? server::FileOwner() : kServiceUser);
   }
 
-  absl::Status Restore(DrillMachine& machine, const server::RestoreOptions& options) {
+  absl::Status Restore(OfflineDrill& machine, const server::RestoreOptions& options) {
     const std::unique_ptr<server::DirectoryLock> lock =
         options.caller_holds_lock ? machine.files().TryLockDirectory(options.data_dir) : nullptr;
     LOCKSTEP_ASSIGN_OR_RETURN(reported_,
@@ -160,7 +160,7 @@ class RestoreDrill : public DrillMachine {
     return absl::OkStatus();
   }
 
-  absl::Status RunRestore(DrillMachine& machine, std::string file,
+  absl::Status RunRestore(OfflineDrill& machine, std::string file,
                           const server::RestoreOptions& options) {
     machine.disk().Replace(kSnapshotFile, std::move(file));
     return machine.RunCommand([&] { return Restore(machine, options); });
@@ -200,7 +200,7 @@ class RestoreDrill : public DrillMachine {
       const auto within = static_cast<std::uint64_t>(Pick(random(), {16, 48, 400}));
       FlipRandomBit(file[page * kPageBytes + random().Below(within)]);
     }
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     server::RestoreOptions options = options_;
     options.checks_hash = false;
     const absl::Status status = RunRestore(*fork, std::move(file), options);
@@ -229,14 +229,14 @@ class RestoreDrill : public DrillMachine {
 
   // A supervisor starts the node after an interrupted restore.
   void CheckEarlyStart() {
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     const std::vector<std::string> entries = fork->NamesIn(options_.data_dir);
     if (entries.size() == (has_other_file_ ? 1 : 0)) {
       return;  // the restore has left no trace: this would be an ordinary first start
     }
     const std::filesystem::path marker = options_.data_dir / "restored.new";
     const absl::StatusOr<std::vector<std::string>> written = fork->files().ListDirectory(marker);
-    std::optional<Started> node = fork->StartWithEachStatFailing(flags_);
+    std::optional<OpenedNode> node = fork->StartWithEachStatFailing(flags_);
     // A power cut between two starts may lose an unsynced marker, the only sign of the restore.
     const bool has_lost_trace = entries.size() == (has_other_file_ ? 2 : 1) && written.ok() &&
                                 written->empty() && !server::MayExist(fork->files(), marker);
@@ -324,7 +324,7 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  void CheckData(Started& node) {
+  void CheckData(OpenedNode& node) {
     const kv::Machine* const data = node.data();
     if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
       Fail("the restored node started ",
@@ -428,7 +428,7 @@ class RestoreDrill : public DrillMachine {
       buckets[etcd_files::kLeaseBucket][etcd_files::BigEndian(lease.value)] =
           etcd_files::LeaseRecord(lease, Seconds(5));
     }
-    const std::unique_ptr<DrillMachine> other = RestoreOtherMember(
+    const std::unique_ptr<OfflineDrill> other = RestoreOtherMember(
         options_.members.members.rbegin()->first, WithHash(server::bolt::BytesOf(buckets)));
     const std::optional<server::MemberFile> known = server::ParseMemberFile(
         other->disk().Content((options_.data_dir / server::kMemberFileName).string()));
@@ -473,9 +473,9 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  std::unique_ptr<DrillMachine> RestoreOtherMember(NodeId id, std::string file) {
-    auto other = std::make_unique<DrillMachine>(std::make_unique<Disk>(), Random(random().Next()),
-                                                FailureOf("backup"), "drill-other");
+  std::unique_ptr<OfflineDrill> RestoreOtherMember(NodeId id, std::string file) {
+    auto other =
+        std::make_unique<OfflineDrill>(Disk(), Random(random().Next()), FailureOf("backup"));
     server::RestoreOptions options = options_;
     options.identity.node = id;
     options.caller_holds_lock = false;
@@ -497,7 +497,7 @@ class RestoreDrill : public DrillMachine {
 
 std::optional<std::string> RunBackupDrill(const storage::Identity& identity, const Disk& disk,
                                           const Judge& judge, Random random) {
-  DrillMachine machine(disk.Clone(), random, FailureOf("backup"));
+  OfflineDrill machine(disk, random, FailureOf("backup"));
   const absl::StatusOr<storage::NodeStore> store = machine.OpenStore("", identity);
   if (!store.ok() || disk.may_have_forgotten()) {
     return std::nullopt;  // the node's own starts check this case
@@ -522,7 +522,7 @@ bool RunCorruptRestoreDrill(const std::string& snapshot, Random random) {
   if (WithHash(snapshot.substr(0, snapshot.size() - server::Sha256::kBytes)) == snapshot) {
     return false;
   }
-  DrillMachine machine(std::make_unique<Disk>(), random, FailureOf("backup"));
+  OfflineDrill machine(Disk(), random, FailureOf("backup"));
   machine.disk().Replace(kSnapshotFile, snapshot);
   const server::Settings flags = FlagsOf("/data", kRestoredCluster, NodeId{1});
   const server::RestoreOptions options{.data_dir = flags.data_dir,

@@ -27,8 +27,8 @@
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
 #include "sim/drills/deployment.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 
 namespace lockstep::sim {
 namespace {
@@ -560,7 +560,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
       RunFor(Milliseconds(1));
     }
     for (int i = 0; i < kCopies; ++i) {
-      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1), FailureOf("join"));
+      OfflineDrill copy(Node(number).disk(), random_.Child(1), FailureOf("join"));
       if (const auto plan = server::PlanRecovery(copy.files(), options);
           plan.ok() && plan->keys == 0) {
         Fail("join", "a recovery from machine ", number,

@@ -144,7 +144,7 @@ Machine::Machine(Owner* machine_owner, NodeId machine_number,
       addresses(initial_addresses),
       clock(error.offset, error.drift_ppm),
       latency(settings, context, random.Child(0)),
-      vfs(disk, context.name + ("-" + initial_addresses.peer.host), random.Child(1)),
+      vfs(disk, UnusedVfsName("simulated-" + initial_addresses.peer.host), random.Child(1)),
       process_random_(random.Child(2)),
       measures_heap_(settings.memory_bytes != 0) {
   if (settings.disk_bytes != 0) {

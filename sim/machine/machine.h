@@ -49,7 +49,6 @@ struct MachineContext {
   ProbeCounts& probes;  // coverage counters
   FaultFreePeriod& fault_free;
   RpcNetwork& calls;
-  const char* name = "simulated";  // worlds that coexist need different ones
 };
 
 // Where a planned crash strikes.

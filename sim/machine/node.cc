@@ -95,6 +95,7 @@ void SimNode::Kill() {
 void SimNode::EndProcess() {
   driver_ = nullptr;
   machine_.KillProcess();
+  progress_ = nullptr;
   exits_voluntarily_ = false;
 }
 

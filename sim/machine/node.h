@@ -13,10 +13,25 @@
 
 #include "absl/status/status.h"
 #include "core/replica.h"
+#include "server/node/datadir/node_files.h"
 #include "sim/machine/driver.h"
 #include "sim/machine/machine.h"
 
 namespace lockstep::sim {
+
+// A node that has opened its files, and has no replica yet.
+struct OpenedNode {
+  server::Settings settings;  // includes the identity read from disk
+  server::OpenedFiles files;
+
+  kv::Machine* data() const { return files.stored.machine.get(); }  // null if empty
+};
+
+// How far a start has come.
+struct StartProgress {
+  bool reached_databases = false;
+  std::optional<OpenedNode> opened;
+};
 
 class SimNode final : private Machine::Owner {
  public:
@@ -40,6 +55,11 @@ class SimNode final : private Machine::Owner {
   // Starts a process on the disk's files, and runs it until it has a replica or blocks. Throws Violation if the process
   // refuses the files although no fault explains that. REQUIRES: !has_process().
   void Start();
+  // As Start(), but the process passes its open files to `progress` and exits, instead of starting a replica.
+  // REQUIRES: Deploy() was called, and `progress` outlives the process.
+  void StartUntilOpen(StartProgress* progress);
+  // Removes a process that has exited, or whose disk has stopped. Leaves the disk as it is.
+  void EndProcess();
   // Cuts the power or, at random, only kills the process.
   void Crash();
   // kill -9. The disk can be used afterwards.
@@ -182,7 +202,7 @@ class SimNode final : private Machine::Owner {
   void StopNotJoined(const server::StartFailure& failure);
   // Makes the process exit after the current event.
   void Exit(std::string reason, server::ExitCode code = server::ExitCode::kFailure);
-  void EndProcess();
+  storage::Data DataToLoad() const;
   void GiveUp();
   void Expelled(const std::string& why);
   void BeginRepair(std::string reason);
@@ -233,8 +253,9 @@ class SimNode final : private Machine::Owner {
   bool has_altered_data_ = false;
   std::uint64_t cut_in_start_ = 0;
   std::optional<DiskFault> fault_in_start_;
-  SimDriver* driver_ = nullptr;  // null unless the machine serves
-  Machine machine_;              // last: its tasks use the other members
+  StartProgress* progress_ = nullptr;  // null unless the process began with StartUntilOpen()
+  SimDriver* driver_ = nullptr;        // null unless the machine serves
+  Machine machine_;                    // last: its tasks use the other members
 };
 
 // The machines of a world, by number - 1.

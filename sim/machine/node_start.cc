@@ -36,6 +36,11 @@ void SimNode::Start() {
   machine_.process().Start([this, cut] { Launch(cut > 0); });
 }
 
+void SimNode::StartUntilOpen(StartProgress* progress) {
+  progress_ = progress;
+  Start();
+}
+
 void SimNode::Launch(bool cut) {
   server::Settings server = machine_.flags;
   reported_failure_.reset();
@@ -139,21 +144,36 @@ std::optional<server::StartFailure> SimNode::Identify(const server::Settings& se
   return std::nullopt;
 }
 
+storage::Data SimNode::DataToLoad() const {
+  if (progress_ != nullptr) {
+    return storage::Data::kIndexIfLarge;
+  }
+  if (has_altered_data_ || alter_in_start_) {
+    return storage::Data::kRows;
+  }
+  return settings_.starts_from_index != 0 ? storage::Data::kIndex : storage::Data::kMachine;
+}
+
 std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& server) {
   if (std::optional<server::StartFailure> failure = Identify(server)) {
     return failure;
   }
   auto opened =
       server::OpenNodeFiles(machine_.launcher().host(), server, &machine_.launcher().log(),
-                            static_cast<std::uint64_t>(settings_.page_bytes),
-                            has_altered_data_ || alter_in_start_ ? storage::Data::kRows
-                            : settings_.starts_from_index != 0   ? storage::Data::kIndex
-                                                                 : storage::Data::kMachine);
+                            static_cast<std::uint64_t>(settings_.page_bytes), DataToLoad());
+  if (progress_ != nullptr) {
+    progress_->reached_databases = true;
+  }
   if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
     if (!disk().crashed() && !has_diverged_ && !is_deployed_) {
       Notify(&NodeListener::StorageFailed, StatusOf(*failure), "opening the node's files");
     }
     return Failed(*failure);
+  }
+  if (progress_ != nullptr) {
+    progress_->opened.emplace(OpenedNode{server, std::get<server::OpenedFiles>(std::move(opened))});
+    Exit("", server::ExitCode::kOk);
+    return std::nullopt;
   }
   has_started_ = true;
   machine_.flags.expects_data |= !is_deployed_;
