@@ -30,7 +30,7 @@ class JudgeFeed : public Checker {
     }
   }
   void DataAltered(const SimNode& node) override {
-    if (node.has_altered_data() || HasReference(node)) {
+    if (node.has_altered_data() || (HasReference(node) && judge_.HasSeenAlteredData())) {
       mutable_judge_.Altered(node.id(), node.has_altered_data());
     }
   }

@@ -38,9 +38,7 @@ class Checker : public NodeListener {
  protected:
   const Reference& reference() const { return judge_.reference(); }
   // Whether reference() models the node's data.
-  bool HasReference(const SimNode& node) const {
-    return !node.has_foreign_identity() && !judge_.is_restored();
-  }
+  static bool HasReference(const SimNode& node) { return !node.has_foreign_identity(); }
   // Whether the run's settings may let a slow checkpoint stall a follower's log.
   bool MayReachBacklog() const {
     return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;

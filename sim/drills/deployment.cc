@@ -49,6 +49,8 @@ Deployment::Deployment(const Settings& settings, const Random& random)
     nodes_.back()->machine().addresses = AddressesAt(i % kMachinesPerSite, i / kMachinesPerSite);
   }
   judge_.Begin(InitialMembership(settings));
+  judge_.SetBounds(kCoreDefaults.bounds);
+  judge_.Host(StateMachineOf(settings));
   judge_.clocks().SetDrift(settings.clock_drift_ppm);
   checkers_.emplace(CheckContext{plan_.settings, plan_, requests_, judge_, fault_free_, liveness_,
                                  ignored_probes_, nodes_},
@@ -70,8 +72,11 @@ void Deployment::Start(SimNode& node, server::Settings flags) {
 }
 
 SimNode& Deployment::StartOn(const Disk& disk, server::Settings flags, std::size_t number) {
-  judge_.BeginRestored();
   SimNode& node = Node(number);
+  if (!judge_.is_restored()) {
+    judge_.BeginRestored();
+    node.LoadRowsInFirstStart();
+  }
   node.disk().CopyFilesOf(disk);
   flags.core = CommonFlags(number, 0).core;
   Start(node, std::move(flags));

@@ -58,6 +58,8 @@ class SimNode final : private Machine::Owner {
   // As Start(), but the process passes its open files to `progress` and exits, instead of starting a replica.
   // REQUIRES: Deploy() was called, and `progress` outlives the process.
   void StartUntilOpen(StartProgress* progress);
+  // Makes the first start show all rows to NodeListener::Loaded().
+  void LoadRowsInFirstStart() { loads_rows_first_ = true; }
   // Removes a process that has exited, or whose disk has stopped. Leaves the disk as it is.
   void EndProcess();
   // Cuts the power or, at random, only kills the process.
@@ -238,6 +240,7 @@ class SimNode final : private Machine::Owner {
   bool exits_voluntarily_ = false;
   server::StartFailure last_exit_{.code = server::ExitCode::kOk};
   bool is_deployed_ = false;
+  bool loads_rows_first_ = false;
   bool has_started_ = false;
   bool joined_ = false;
   std::optional<std::string> reported_failure_;  // listeners know of this start failure

@@ -148,7 +148,7 @@ storage::Data SimNode::DataToLoad() const {
   if (progress_ != nullptr) {
     return storage::Data::kIndexIfLarge;
   }
-  if (has_altered_data_ || alter_in_start_) {
+  if (has_altered_data_ || alter_in_start_ || (loads_rows_first_ && !has_started_)) {
     return storage::Data::kRows;
   }
   return settings_.starts_from_index != 0 ? storage::Data::kIndex : storage::Data::kMachine;

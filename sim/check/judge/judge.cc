@@ -32,6 +32,7 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
       is_restored_ && canonical_.last_index() == Index()) {
     canonical_.BeginAfter({data.applied_index, data.applied_term});
     Begin(stored.image.membership.membership);
+    exactly_once_.BeginWith(stored.image);
   }
   Node& node = At(id);
   if (is_restored_ && node.state.applied_index == Index()) {
@@ -255,9 +256,7 @@ void Judge::CheckCommit(Node& node, const raft::View& view, Index before, bool l
   if (canonical_.TermAt(known.Next()) < view.current_term) {
     probes_.Count(Probe::kOlderTermEntryCommitted);
   }
-  if (!is_restored_) {
-    exactly_once_.Committed(canonical_, now_);
-  }
+  exactly_once_.Committed(canonical_, now_);
   if (lease_ends_.HasNew(reference())) {
     probes_.Count(Probe::kLeaseExpired);
   }
@@ -296,9 +295,7 @@ void Judge::CheckApplied(Node& node, NodeId id, const Replica& replica) {
   if (!node.is_altered) {
     digests_.Applied(id, summary);
   }
-  if (!is_restored_) {
-    exactly_once_.Applied(id, node.applied, replica.machine());
-  }
+  exactly_once_.Applied(id, node.applied, replica.machine());
   node.applied = summary.applied_index;
 }
 

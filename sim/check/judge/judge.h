@@ -100,8 +100,8 @@ class Judge {
 
   // The configuration that the cluster begins with.
   void Begin(const raft::Membership& membership);
-  // The cluster begins with restored or recovered files, which the first start of each member shows. reference() stays
-  // empty, so data is compared only between replicas.
+  // The cluster begins with restored or recovered files, which the first start of each member shows. The very first
+  // start must load all rows, because reference() begins with them.
   void BeginRestored() { is_restored_ = true; }
   bool is_restored() const { return is_restored_; }
   // The configuration that is in force when all that anybody has committed is applied.

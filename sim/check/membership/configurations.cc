@@ -182,7 +182,7 @@ class VersionChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const std::uint32_t version = raft.membership().membership.rules;
     if (raft.role() != Role::kLeader || version == raft::kRulesKnown ||
-        context_.settings.upgrade != 0 || !HasReference(node)) {
+        context_.settings.upgrade != 0 || !HasReference(node) || judge_.is_restored()) {
       return;
     }
     since_ = std::exchange(led_, raft.current_term()) == raft.current_term() ? since_ : raft.now();
