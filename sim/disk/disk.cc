@@ -335,8 +335,9 @@ void Disk::CopyFilesOf(const Disk& other) {
 }
 
 void Disk::RevertTo(const Disk& earlier) {
+  const std::uint64_t reverts = reverts_;
   CopyFilesOf(earlier);
-  ++reverts_;
+  reverts_ = reverts + 1;
 }
 
 void Disk::Arm(DiskFault fault) {

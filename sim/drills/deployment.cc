@@ -5,6 +5,8 @@
 #include "core/kv/command/requests.h"
 #include "core/raft/node.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "sim/drills/network_replay.h"
+#include "sim/machine/link_faults.h"
 
 namespace lockstep::sim {
 namespace {
@@ -45,7 +47,7 @@ Deployment::Deployment(const Settings& settings, const Random& random)
   for (std::size_t i = 0; std::cmp_less(i, settings.nodes); ++i) {
     nodes_.push_back(std::make_unique<SimNode>(NodeId{i + 1}, settings, ClockError(),
                                                random.Child(3).Child(i), context,
-                                               std::vector<NodeListener*>()));
+                                               std::vector<NodeListener*>{this}));
     nodes_.back()->machine().addresses = AddressesAt(i % kMachinesPerSite, i / kMachinesPerSite);
   }
   judge_.Begin(InitialMembership(settings));
@@ -91,7 +93,23 @@ void Deployment::StartAfter(Duration delay, SimNode& node) {
   });
 }
 
-void Deployment::LeaveModel() {
+void Deployment::LeaveModel(SimNode& node) {
+  node.SetForeignIdentity(true);
+  next_id_at_leaving_[node.number()] = judge_.committed_membership().next_id;
+}
+
+void Deployment::Loaded(const SimNode& node, const StoredState& /*stored*/) {
+  const auto left = next_id_at_leaving_.find(node.number());
+  const raft::Member* const member = judge_.committed_membership().Find(node.id());
+  if (left != next_id_at_leaving_.end() && node.id() >= left->second && member != nullptr &&
+      member->incarnation == node.config().raft.incarnation) {
+    next_id_at_leaving_.erase(left);
+    Node(node.number().value - 1).SetForeignIdentity(false);
+  }
+}
+
+void Deployment::EndModel() {
+  next_id_at_leaving_.clear();
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     node->SetForeignIdentity(true);
   }
@@ -139,34 +157,68 @@ void Deployment::RunNext() {
   }
 }
 
-void Deployment::DisturbNetwork(absl::FunctionRef<void()> meanwhile) {
+void Deployment::DisturbNetwork(const Plan& plan) {
+  RunFor({});  // begins the starts that are due
+  std::vector<NodeId> machines;
+  NodeId leader;
+  bool is_modeled = true;
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    if (!node->has_process()) {
+      continue;
+    }
+    machines.push_back(node->number());
+    is_modeled = is_modeled && !node->has_foreign_identity();
+    if (leader == NodeId() || (node->running() && RaftOf(*node).role() == Role::kLeader)) {
+      leader = node->number();
+    }
+  }
+  const std::vector<Fault> faults =
+      machines.size() < 2 ? std::vector<Fault>()
+                          : DrawLinkFaults(plan, plan_.settings, machines, leader, fault_random_);
+  if (faults.empty()) {
+    return;
+  }
   Note("network faults");
   fault_free_.BeginDisturbance();
-  const std::int64_t loss_permille = fault_random_.Between(0, 200);
-  network_.AddLoss(loss_permille);
-  for (std::int64_t partitions = fault_random_.Between(1, 3); partitions > 0; --partitions) {
-    const std::uint64_t side = fault_random_.Next();
-    const bool is_one_way = fault_random_.Chance(1, 3);
-    const auto change_links = [&](void (Network::*change)(NodeId, NodeId)) {
-      for (std::uint64_t from = 1; from <= nodes_.size(); ++from) {
-        for (std::uint64_t to = 1; to <= nodes_.size(); ++to) {
-          if ((side >> from & 1) != (side >> to & 1) && (!is_one_way || (side >> from & 1) != 0)) {
-            (network_.*change)({from}, {to});
-          }
-        }
-      }
-    };
-    change_links(&Network::Cut);
-    RunFor(Milliseconds(fault_random_.Between(1, 2500)));
-    meanwhile();
-    change_links(&Network::Mend);
-    RunFor(Milliseconds(fault_random_.Between(0, 300)));
+  network_.SetSettings(FaultyLinksOf(plan, plan_.settings));
+  SimTime end;
+  for (const Fault& fault : faults) {
+    const SimTime begin = scheduler_.now() + (fault.at - SimTime());
+    for (const bool begins : {true, false}) {
+      scheduler_.Call(begins ? begin : begin + fault.lasts,
+                      [=, this] { SetLinkFault(network_, fault, {fault.node}, begins); });
+    }
+    end = std::max(end, begin + fault.lasts);
   }
-  network_.AddLoss(-loss_permille);
+  while (scheduler_.now() <= end) {
+    RunFor(Milliseconds(fault_random_.Between(1, 1500)));
+    if (is_modeled) {
+      WriteAndRead();
+    }
+  }
+  network_.SetSettings(NetworkSettingsOf(plan_.settings));
+  RunFor(std::max(network_.last_arrival() - scheduler_.now(), Duration()));
   fault_free_.EndDisturbance(scheduler_.now());
 }
 
-void Deployment::CheckReplication(Property property) {
+bool Deployment::WriteAndRead() {
+  const std::size_t before = acknowledged_.size();
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    if (!node->running()) {
+      continue;
+    }
+    const std::string key = absl::StrCat("replicated-", requests_);
+    const std::vector<server::ReplyResult> replies =
+        ExecuteAll(*node, {kv::Transact{.transaction = kv::PutTransaction(key, "v")},
+                           Read{.range = kv::Range{.keys = {"a", "z"}, .limit = 20}}});
+    if (const auto* const result = CommandResultAs<kv::TransactionResult>(replies.front())) {
+      acknowledged_[key] = result->revision;
+    }
+  }
+  return acknowledged_.size() > before;
+}
+
+void Deployment::CheckReplication(Property property, const Plan& plan) {
   for (std::size_t i = 1; i < nodes_.size(); ++i) {
     if (Node(i).restart_count() == 0) {
       Note("join machine ", i);
@@ -176,32 +228,20 @@ void Deployment::CheckReplication(Property property) {
       Start(Node(i), std::move(flags));
     }
   }
-  std::map<std::string, Revision> acknowledged;
-  const auto write = [&] {
-    const std::size_t before = acknowledged.size();
-    for (const std::unique_ptr<SimNode>& node : nodes_) {
-      const std::string key = absl::StrCat("replicated-", requests_);
-      if (const Revision revision = node->running() ? PutAsMember(*node, key, "v") : Revision();
-          revision != Revision()) {
-        acknowledged[key] = revision;
-      }
-    }
-    return acknowledged.size() > before;
-  };
-  DisturbNetwork([&] { write(); });
+  DisturbNetwork(plan);
   const auto is_equal_voter = [this](const auto& node) {
     return node->running() && RaftOf(*node).membership().membership.IsVoter(node->id()) &&
            RaftOf(*node).membership().membership.rules == raft::kRulesKnown &&
            node->replica().machine().summary() == Node(0).replica().machine().summary();
   };
-  if (!Await(Seconds(40), write) ||
+  if (!Await(Seconds(40), [this] { return WriteAndRead(); }) ||
       !Await(Seconds(40), [&] { return std::ranges::all_of(nodes_, is_equal_voter); })) {
     Fail(property,
          "all machines should be voters of the newest cluster version that accept writes and have "
          "equal data, but are not after "
          "40 s");
   }
-  for (const auto& [key, revision] : acknowledged) {
+  for (const auto& [key, revision] : acknowledged_) {
     if (Node(0).replica().machine().Find(key).value_or(kv::KeyValue()).mod_revision != revision) {
       Fail(property, "key ", key, " is lost, but its put was acknowledged at revision ",
            revision.value);

@@ -45,14 +45,14 @@ const Result* CommandResultAs(const server::ReplyResult& reply) {
   return std::get_if<Result>(std::get_if<kv::CommandResult>(&reply));
 }
 
-class Deployment {
+class Deployment : protected NodeListener {
  public:
   static constexpr char kDataDirectory[] = "/data";
   static constexpr char kRootPassword[] = "usual";
   static constexpr std::size_t kMachinesPerSite = 5;
 
   Deployment(const Settings& settings, const Random& random);
-  ~Deployment() { client_.Kill(); }
+  ~Deployment() override { client_.Kill(); }
   Deployment(const Deployment&) = delete;
   Deployment& operator=(const Deployment&) = delete;
 
@@ -68,15 +68,18 @@ class Deployment {
   // Runs one start until the node has opened its files or exits. Kills a process that keeps waiting for other machines.
   // REQUIRES: !node.has_process().
   StartProgress StartUntilOpen(SimNode& node, server::Settings flags);
-  // The Judge models one history. Call this before an accident may begin a second one: only the checks of each node's own
-  // steps remain.
-  void LeaveModel();
+  // The Judge models one history. Call this before an accident lets `node` begin another one: only the checks of its own
+  // steps remain, until the modeled cluster adds it as a new member.
+  void LeaveModel(SimNode& node);
+  // The same for all nodes, if an accident makes a quorum forget its promises.
+  void EndModel();
 
-  // For a few election timeouts, cuts random links and loses messages. Calls `meanwhile` in each partition.
-  void DisturbNetwork(absl::FunctionRef<void()> meanwhile);
+  // Repeats some network faults of `plan` among the machines that have a process. Meanwhile, a client writes and reads
+  // at each node, unless one is outside the model.
+  void DisturbNetwork(const Plan& plan);
   // Lets the machines that were never started join machine 0, and writes during network faults. All machines must then
   // be voters with equal data, which has each acknowledged write.
-  void CheckReplication(Property property);
+  void CheckReplication(Property property, const Plan& plan);
 
   // The flags of the Helm chart with this number of replicas.
   server::Settings ChartFlags(std::size_t number, std::size_t replicas, std::size_t site = 0);
@@ -164,6 +167,9 @@ class Deployment {
 
   static constexpr Duration kCallTimeout = Milliseconds(300);
 
+  void Loaded(const SimNode& node, const StoredState& stored) override;
+  // Returns whether any node has acknowledged its write.
+  bool WriteAndRead();
   server::Settings CommonFlags(std::size_t number, std::size_t site);
   void StartAfter(Duration delay, SimNode& node);
   void HandleNextEvent();
@@ -182,6 +188,8 @@ class Deployment {
   Judge judge_;
   std::uint64_t requests_ = 0;
   std::optional<Checkers> checkers_;
+  std::map<NodeId, NodeId> next_id_at_leaving_;   // by machine, after LeaveModel()
+  std::map<std::string, Revision> acknowledged_;  // the puts of WriteAndRead()
   WatchCollector watched_;
   std::map<std::string, std::vector<std::string>> srv_records_;  // by name
   Nodes nodes_;

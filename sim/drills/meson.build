@@ -4,6 +4,7 @@ sim_cold_src += files(
   'corruption_drill.cc',
   'deployment.cc',
   'member_directory_drill.cc',
+  'network_replay.cc',
   'offline_drill.cc',
   'recovery_drill.cc',
   'replay_drill.cc',

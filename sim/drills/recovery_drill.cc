@@ -47,13 +47,13 @@ constexpr std::uint32_t kFileMode = 0640;
 
 class RecoveryDrill : public OfflineDrill {
  public:
-  RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+  RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
                 const Judge& judge, Random random)
       : OfflineDrill(disk, random,
                      FailureOf("recovery", "in a recovery from the files", identity.node)),
         identity_(identity),
         node_(identity.node),
-        settings_(settings),
+        plan_(plan),
         judge_(judge),
         salvage_random_(random.Child(2)),
         flags_(FlagsOf(kDirectory, kNewCluster, node_)) {
@@ -155,7 +155,7 @@ class RecoveryDrill : public OfflineDrill {
 
   server::RecoverOptions Options() const {
     server::RecoverOptions options;
-    options.state_machine = StateMachineOf(settings_);
+    options.state_machine = StateMachineOf(plan_.settings);
     options.data_dir = kDirectory;
     options.new_cluster_name = kNewCluster;
     options.peer_address = "drill:2380";
@@ -249,7 +249,7 @@ class RecoveryDrill : public OfflineDrill {
     if (!stored.log.entries.empty() && !is_superseded) {
       old_last_index_ = std::max(old_last_index_, stored.log.entries.back().index);
     }
-    return storage::ReadLastState(&files, kDirectory, StateMachineOf(settings_));
+    return storage::ReadLastState(&files, kDirectory, StateMachineOf(plan_.settings));
   }
 
   void SetOldState(storage::LastState old) {
@@ -288,7 +288,7 @@ class RecoveryDrill : public OfflineDrill {
            ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin);
     }
     Settings settings = DeploymentSettings(1, random().Chance(1, 3) ? 3 : 1);
-    settings.application = settings_.application;
+    settings.application = plan_.settings.application;
     Deployment cluster(settings, Random(random().Next()));
     cluster.Note("recover node ", node_.value);
     // Cluster time continues, and must not be ahead of the true time.
@@ -299,7 +299,7 @@ class RecoveryDrill : public OfflineDrill {
     CheckOldHistory(cluster, node);
     CheckNewHistory(cluster, node);
     if (settings.nodes > 1) {
-      cluster.CheckReplication("recovery");
+      cluster.CheckReplication("recovery", plan_);
     }
   }
 
@@ -481,7 +481,7 @@ class RecoveryDrill : public OfflineDrill {
 
   const storage::Identity identity_;
   const NodeId node_;
-  const Settings& settings_;
+  const Plan& plan_;
   const Judge& judge_;
   Random salvage_random_;
   server::Settings flags_;                        // for the recovered node
@@ -495,9 +495,9 @@ class RecoveryDrill : public OfflineDrill {
 
 }  // namespace
 
-bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
                       const Judge& judge, Random random) {
-  return RecoveryDrill(identity, disk, settings, judge, random).Run();
+  return RecoveryDrill(identity, disk, plan, judge, random).Run();
 }
 
 }  // namespace lockstep::sim

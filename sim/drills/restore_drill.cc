@@ -65,11 +65,10 @@ absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_b
 
 class RestoreDrill : public OfflineDrill {
  public:
-  RestoreDrill(const std::string& snapshot, const Settings& settings, const Judge& judge,
-               Random random)
+  RestoreDrill(const std::string& snapshot, const Plan& plan, const Judge& judge, Random random)
       : OfflineDrill(Disk(), random, FailureOf("backup")),
         snapshot_(snapshot),
-        settings_(settings),
+        plan_(plan),
         judge_(judge) {}
 
   void Run(Revision at_least) {
@@ -109,8 +108,8 @@ class RestoreDrill : public OfflineDrill {
       Fail("the snapshot is at index ", index, ", but the highest committed index is ",
            judge_.canonical().last_index());
     }
-    model_.SetBounds(ReplicaConfigOf(settings_, NodeId{1}).bounds);
-    model_.Host(StateMachineOf(settings_));
+    model_.SetBounds(ReplicaConfigOf(plan_.settings, NodeId{1}).bounds);
+    model_.Host(StateMachineOf(plan_.settings));
     while (model_.last_index() < index) {
       model_.Apply(judge_.canonical().At(model_.last_index().Next()).entry);
     }
@@ -448,7 +447,7 @@ class RestoreDrill : public OfflineDrill {
     const std::size_t members = flags_.members.size();
     const std::size_t machines = members > 1 || random().Chance(1, 4) ? 3 : 1;
     Settings settings = DeploymentSettings(members, machines);
-    settings.application = settings_.application;
+    settings.application = plan_.settings.application;
     Deployment cluster(settings, Random(random().Next()));
     cluster.Note("restore ", members, " members");
     const SimNode& node = cluster.StartOn(disk(), flags_, flags_.node_id.value - 1);
@@ -469,7 +468,7 @@ class RestoreDrill : public OfflineDrill {
       }
     }
     if (machines > 1) {
-      cluster.CheckReplication("backup");
+      cluster.CheckReplication("backup", plan_);
     }
   }
 
@@ -484,7 +483,7 @@ class RestoreDrill : public OfflineDrill {
   }
 
   const std::string& snapshot_;
-  const Settings& settings_;
+  const Plan& plan_;
   const Judge& judge_;
   Reference model_;  // at the snapshot's index
   server::Settings flags_;
@@ -534,7 +533,7 @@ bool RunCorruptRestoreDrill(const std::string& snapshot, Random random) {
   return true;
 }
 
-bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,
+bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Plan& plan,
                      const Judge& judge, Random random) {
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
     return false;
@@ -543,7 +542,7 @@ bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Setti
   const absl::Cleanup resume = [outer = std::exchange(current_buggifier, nullptr)] {
     current_buggifier = outer;
   };
-  RestoreDrill(snapshot, settings, judge, random).Run(at_least);
+  RestoreDrill(snapshot, plan, judge, random).Run(at_least);
   return true;
 }
 

@@ -51,6 +51,18 @@ bool WasExpelled(const SimNode& node) {
   return node.last_exit().code == server::ExitCode::kExpelled;
 }
 
+std::string MembersKnownTo(const SimNode& node) {
+  if (!node.running()) {
+    return " are unknown";
+  }
+  std::string text;
+  for (const auto& [id, member] : RaftOf(node).membership().membership.members) {
+    absl::StrAppend(&text, " ", id.value, "=", member.peer_address,
+                    member.voter ? "" : " (learner)");
+  }
+  return text;
+}
+
 // The random choices of a VolumeDrill, and the cluster that it begins with.
 class VolumeScenario {
  protected:
@@ -70,9 +82,10 @@ class VolumeScenario {
 
 class VolumeDrill : private VolumeScenario, public Deployment {
  public:
-  VolumeDrill(const Random& random, ProbeCounts& probes)
+  VolumeDrill(const Plan& plan, const Random& random, ProbeCounts& probes)
       : VolumeScenario(random.Child(0)),
         Deployment(DeploymentSettings(size_, 2 * kMachinesPerSite), random.Child(1)),
+        run_plan_(plan),
         probes_(probes),
         listed_(size_) {}
 
@@ -189,8 +202,8 @@ class VolumeDrill : private VolumeScenario, public Deployment {
   }
 
   void MaybeDisturbNetwork() {
-    if (size_ > 1 && network_faults_.Chance(1, 3)) {
-      DisturbNetwork([] {});
+    if (size_ > 1 && network_faults_.Chance(1, 2)) {
+      DisturbNetwork(run_plan_);
     }
   }
 
@@ -335,7 +348,9 @@ class VolumeDrill : private VolumeScenario, public Deployment {
         static_cast<std::size_t>(std::distance(lost.begin(), lost.lower_bound(known))) < known;
     const bool may_bootstrap = !has_backups_ && (others_are_down || !knows_survivor);
     if (!uses_chart_ || may_bootstrap || !LeavesQuorum(lost)) {
-      LeaveModel();
+      for (const std::size_t i : lost) {
+        LeaveModel(Node(i));
+      }
     }
     if (others_are_down) {
       if (may_bootstrap && random_.Chance(1, 2)) {
@@ -401,7 +416,10 @@ class VolumeDrill : private VolumeScenario, public Deployment {
   bool RevertVolumes() {
     const Subset reverted = DrawSavedSubset();
     Note("revert {", absl::StrJoin(reverted, " "), "}");
-    LeaveModel();
+    const bool was_quorum = 2 * reverted.size() > saved_.size();
+    if (was_quorum || !LeavesQuorum(reverted)) {
+      EndModel();
+    }
     for (const std::size_t i : reverted) {
       Node(i).Kill();
       Node(i).disk().RevertTo(*saved_[i]);
@@ -409,7 +427,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     RunFor(Seconds(3));  // the others elect a leader first, if they can
     Restart(reverted);
     // A minority that is a quorum of its older member list may not yield after a partition (docs/reference/discovery.md).
-    if (!LeavesQuorum(reverted) || 2 * reverted.size() <= saved_.size()) {
+    if (!LeavesQuorum(reverted) || !was_quorum) {
       MaybeDisturbNetwork();
     }
     Observe(reverted, /*may_bootstrap=*/false);
@@ -438,7 +456,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     Kill(all);
     const Volumes common = CopyVolumes();
     const Volumes first = continue_and_copy(Duration(), 1 + random_.Below(4));
-    LeaveModel();
+    EndModel();
     for (const std::size_t i : all) {
       Node(i).disk().RevertTo(*common[i]);
     }
@@ -484,7 +502,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     AwaitBackups();
     SimNode& node = Node(0);
     node.Kill();
-    LeaveModel();
+    LeaveModel(node);
     EmptyDataDirectory(0);
     raft::Membership members = raft::MembershipOf({NodeId{1}});
     members.members.at({1}).peer_address = DrawSpelling(node.addresses().peer).ToString();
@@ -616,7 +634,9 @@ class VolumeDrill : private VolumeScenario, public Deployment {
             return IsHealthy(i);
           })) {
         Fail(kOneClusterServes, "all ", size_, " should be voters at their addresses with '",
-             value_, "', but ", Describe(i));
+             value_, "', but ", Describe(i), ". It has the address ",
+             Node(i).flags().advertised_peer_address().ToString(), ", and the members",
+             MembersKnownTo(Node(i)));
       }
     }
   }
@@ -674,6 +694,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     }
   }
 
+  const Plan& run_plan_;
   ProbeCounts& probes_;
   std::size_t listed_;  // number of machines in the flags
   std::uint64_t writes_ = 0;
@@ -684,11 +705,11 @@ class VolumeDrill : private VolumeScenario, public Deployment {
 
 }  // namespace
 
-void RunVolumeDrill(Random random, ProbeCounts& probes) {
+void RunVolumeDrill(const Plan& plan, Random random, ProbeCounts& probes) {
   // Some sequences of accidents occur only once in 200 deployments.
   constexpr std::uint64_t kDeployments = 10;
   for (std::uint64_t i = 0; i < kDeployments; ++i) {
-    VolumeDrill(i == 0 ? random : random.Child(i + 1), probes).Run();
+    VolumeDrill(plan, i == 0 ? random : random.Child(i + 1), probes).Run();
   }
 }
 

@@ -77,7 +77,7 @@ struct ActiveFault {
   const std::size_t number;  // index among the run's faults
   NodeId id{};               // the number of the target machine, or 0
   bool ended = false;
-  std::vector<std::pair<NodeId, NodeId>> cuts{};  // links that this fault has cut
+  bool affects_links = false;  // a flapping link alternates
   struct DiskCopy {
     std::unique_ptr<Disk> disk;
     std::uint32_t restart_count = 0;

@@ -1,6 +1,7 @@
 sim_src += files(
   'driver.cc',
   'first_release.cc',
+  'link_faults.cc',
   'machine.cc',
   'network.cc',
   'node.cc',

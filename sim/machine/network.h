@@ -150,6 +150,9 @@ class Network {
   void AddLoss(std::int64_t permille) { extra_loss_permille_ += permille; }
   void AddDelay(Duration up_to) { extra_delay_ = extra_delay_ + up_to; }
 
+  // Applies to the messages that are sent from now on.
+  void SetSettings(const NetworkSettings& settings) { settings_ = settings; }
+
   // From now on messages take at most kPerfectDelayMax, and arrive once and in order. Cuts and clogs stay.
   void MakePerfect();
   static constexpr Duration kPerfectDelayMax = Microseconds(700);

@@ -80,8 +80,7 @@ void Backups::Check(const World& world, const SimNode& node, const std::string& 
         RunCorruptRestoreDrill(node.disk().Content(path), random)) {
       return;
     }
-    RunRestoreDrill(node.disk().Content(path), name.revision, world.plan().settings, world.judge(),
-                    random);
+    RunRestoreDrill(node.disk().Content(path), name.revision, world.plan(), world.judge(), random);
   }
 }
 

@@ -56,8 +56,9 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
 }
 
 void Judge::Reverted(NodeId id, const StoredState& found) {
+  At(id).reverted_in = std::max(At(id).reverted_in, At(id).durable.hard_state().current_term);
   Believe(At(id), found);
-  At(id).reverted_in = found.log.hard_state.current_term;
+  election_safety_.Reverted(id, found.log.hard_state);
 }
 
 void Judge::MayHaveLostCheckpoints(NodeId id, const kv::Summary& found) {

@@ -88,7 +88,8 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
          voter.durable.current_term);
   }
   const auto vote = voter.votes.find(state.current_term);
-  if (vote != voter.votes.end() && vote->second != state.voted_for) {
+  if (vote != voter.votes.end() && vote->second != state.voted_for &&
+      !voter.lost_votes.contains(state.current_term)) {
     fail(state.voted_for == NodeId() ? "has no vote on disk"
                                      : Sentence("voted for node ", state.voted_for),
          " in term ", state.current_term, ", but had already voted for node ", vote->second,
@@ -96,7 +97,16 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
   }
   voter.durable = state;
   if (state.voted_for != NodeId()) {
-    voter.votes.emplace(state.current_term, state.voted_for);
+    voter.votes[state.current_term] = state.voted_for;
+    voter.lost_votes.erase(state.current_term);
+  }
+}
+
+void ElectionSafety::Reverted(NodeId node, const raft::HardState& state) {
+  Voter& voter = nodes_[node.value - 1];
+  voter.durable = state;
+  for (auto vote = voter.votes.lower_bound(state.current_term); vote != voter.votes.end(); ++vote) {
+    voter.lost_votes.insert(vote->first);
   }
 }
 

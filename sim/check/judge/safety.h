@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "core/kv/types.h"
@@ -36,12 +37,16 @@ class ElectionSafety {
   // vote is lost.
   void HardStateDurable(NodeId node, const raft::HardState& state);
 
+  // The disk of `node` was reverted to a copy with `state`. Its later votes still count for their candidates.
+  void Reverted(NodeId node, const raft::HardState& state);
+
   std::size_t terms_led() const { return leaders_.size(); }
 
  private:
   struct Voter {
     raft::HardState durable;
     std::map<Term, NodeId> votes;  // all that were ever stored
+    std::set<Term> lost_votes;     // those that a revert has taken from its disk
   };
 
   std::vector<Voter> nodes_;  // by id - 1

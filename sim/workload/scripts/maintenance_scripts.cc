@@ -140,7 +140,7 @@ void SaveSnapshot(User& user) {
   user.world.probes.Count(Probe::kSnapshotSaved);
   if (!was_another && !member.has_foreign_identity() && (replays || user.OneIn(6)) &&
       RunRestoreDrill(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
-                      user.settings(), judge, Random(user.random.Next()))) {
+                      user.world.plan, judge, Random(user.random.Next()))) {
     user.world.probes.Count(Probe::kRestored);
   }
 }

@@ -43,7 +43,7 @@ TEST(DeploymentTest, FindsALostWriteOfARecoveredCluster) {
     Deployment old(DeploymentSettings(2, 2), Random(1));
     old.Start(old.Node(0), old.EtcdFlags(0, 2));
     old.Start(old.Node(1), old.EtcdFlags(1, 2));
-    old.CheckReplication("drill-setup");
+    old.CheckReplication("drill-setup", Plan());
     survivor = old.Node(1).disk().Clone();
   }
   Deployment cluster(DeploymentSettings(1, 1), Random(2));
