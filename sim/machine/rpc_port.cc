@@ -224,6 +224,7 @@ RpcPort::ServerCall* RpcPort::Find(std::uint64_t id) const {
 void RpcPort::Open(const RpcNetwork::Connection& connection, const std::string& method,
                    const Headers& headers, std::optional<Duration> timeout) {
   accepted_.erase(connection->id);
+  ++calls_begun_;
   ServerCall& call =
       *(calls_[connection->id] = std::make_unique<ServerCall>(*this, connection, headers));
   const auto found = options_.methods.find(method);

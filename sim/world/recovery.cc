@@ -391,8 +391,8 @@ void World::CheckRetention() {
   const Settings& settings = plan_.settings;
   const Duration timeout = Microseconds(settings.election_timeout_us);
   const Duration age = Microseconds(settings.history_age_us);
-  // Waiting for a longer history age would dominate the run's time.
-  const bool expires = age != Duration() && age <= timeout * 4;
+  // If the age exceeds the whole run, no revision has expired.
+  const bool expires = age != Duration() && age <= now() - SimTime();
   const Revision newest = judge_.reference().store().revision();
   const SimTime began = now();
   SimTime swept = began;  // when a compaction was last in progress
@@ -423,7 +423,7 @@ void World::CheckRetention() {
                : "";
   };
   // A proposal that was lost is repeated after a second. A compaction may need an entry for each change.
-  const Duration bound = Seconds(2) + timeout * 10;
+  const Duration bound = Seconds(2) + std::max(timeout * 10, expires ? age * 2 : Duration());
   const SimTime limit =
       began + bound + Milliseconds(25) * std::ssize(judge_.reference().store().changes());
   for (std::string found = excess(); !found.empty() && MajorityIsLeft(); found = excess()) {

@@ -173,6 +173,68 @@ class SpaceChecker : public Checker {
   Index last_;  // the log's last index before the request
 };
 
+// kv/refusals.cc accepts a refusal for lack of space only after a report of it. This traces each report back to the plan:
+// a node's own to a limit of its machine, and what a leader counts to a response that the network has delivered.
+class ShortageChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void DiskSpaceArrives(const SimNode&, const DiskSpace& space) override {
+    state_.is_limited = space.free_bytes != Disk::kPlenty ||
+                        context_.settings.data_bytes_max != 0 ||
+                        context_.settings.memory_bytes != 0;
+    state_.was_limited |= state_.is_limited;
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kShortOfSpace ||
+          event.kind == raft::Event::Kind::kHasSpace) {
+        state_.reports = event.kind == raft::Event::Kind::kShortOfSpace;
+      }
+    }
+    if (state_.reports && !state_.is_limited) {
+      Fail("disk-space", node, "reports a lack of space, but nothing limits its disk or its data");
+    }
+  }
+
+  // A response may have waited for the disk since the limit ended.
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (ReportsShortage(message) && !state_.was_limited) {
+      Fail("disk-space", node, "reports a lack of space to node ", message.to,
+           ", but never had a limit");
+    }
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (ReportsShortage(message)) {
+      state_.delivered.emplace(message.from, message.term);
+    }
+    const raft::Progress* const progress = RaftOf(node).progress(message.from);
+    if (progress != nullptr && progress->short_of_space() &&
+        !state_.delivered.contains({message.from, RaftOf(node).current_term()})) {
+      Fail("disk-space", node, "treats the disk of node ", message.from,
+           " as full, but got no such report in its term");
+    }
+  }
+
+ private:
+  static bool ReportsShortage(const raft::Message& message) {
+    const auto* const reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+    return reply != nullptr && reply->short_of_space;
+  }
+
+  struct State {
+    bool is_limited = false;  // at the last measurement
+    bool was_limited = false;
+    bool reports = false;
+    std::set<std::pair<NodeId, Term>> delivered;  // the reports of peers
+  };
+  State state_;
+};
+
 constexpr char kLogFileName[] = "/log.db-entries";
 constexpr std::uint64_t kBlockBytes = 512;
 
@@ -362,6 +424,7 @@ void Checkers::AddDiskCheckers() {
   AddToEach<ScrubChecker>();
   AddToEach<StorageErrorChecker>();
   AddToEach<SpaceChecker>();
+  AddToEach<ShortageChecker>();
   AddToEach<LogFileChecker>();
   AddToEach<ValueFileChecker>();
 }

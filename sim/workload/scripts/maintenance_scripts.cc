@@ -85,7 +85,7 @@ void EraseSecret(User& user) {
   const bool had_compacted = has_compacted();
   const auto called = defragment();
   if (!called.ok() || !(had_compacted || user.MustProgress(called.start)) || !node.running() ||
-      node.restart_count() != called.start.restart_count || user.world.judge.WasAnother()) {
+      node.restart_count() != called.start.restart_count || node.has_foreign_identity()) {
     return;
   }
   const std::string file = FileWithRemainsOf(node.disk(), {secret});
