@@ -34,6 +34,7 @@
 #include "sim/drills/drills.h"
 #include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
+#include "storage/log/spill_store.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 
@@ -146,7 +147,8 @@ class RecoveryDrill : public OfflineDrill {
     }
     CutPower(CrashMode::kKeepAll);
     for (const std::string& name : NamesIn(kDirectory)) {
-      if (!disk().Content(PathOf(name)).empty()) {
+      // A power cut may leave a spill file, which no process reads again.
+      if (!disk().Content(PathOf(name)).empty() && !name.ends_with(storage::kSpillSuffix)) {
         old_files_[name] = disk().Content(PathOf(name));
       }
     }
