@@ -24,6 +24,7 @@ MemoryLedger::MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes)
                 bytes_max / 32,
                 bytes_max / 64,
                 bytes_max / 64,
+                bytes_max / 64,
                 bytes_max / 64} {}
 
 std::uint64_t MemoryLedger::Committed() const {
@@ -32,6 +33,10 @@ std::uint64_t MemoryLedger::Committed() const {
     bytes += std::max(meters_[i].charged_bytes(), minimums_[i]);
   }
   return bytes;
+}
+
+std::uint64_t MemoryLedger::Excess() const {
+  return has_limit() ? Remainder(Committed(), bytes_max_) : 0;
 }
 
 std::uint64_t MemoryLedger::Available(MemoryAccount account) const {

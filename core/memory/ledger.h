@@ -20,7 +20,8 @@ enum class MemoryAccount : std::uint8_t {
   kConnections,
   // These last only until a client has sent or read them.
   kRequests,        // until they are served
-  kSmallResponses,  // those that are short, or have only single keys
+  kSmallResponses,  // below ReplicaConfig::large_read_bytes
+  kLargeValues,     // larger responses that have only single keys
   kEvents,          // unread watch events
   kLargeResponses,  // lists, and events that kEvents has no memory for
 };
@@ -33,6 +34,7 @@ class MemoryLedger {
   // `bytes_max` includes the program itself; 0 means no limit. Each account may always hold `message_bytes`.
   MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes);
 
+  std::uint64_t bytes_max() const { return bytes_max_; }
   bool has_limit() const { return bytes_max_ != 0; }
   MemoryMeter& meter(MemoryAccount account) { return meters_[static_cast<std::size_t>(account)]; }
   std::uint64_t used(MemoryAccount account) const {
@@ -50,11 +52,13 @@ class MemoryLedger {
   // Lends nothing of `bytes` until the next call, so that small requests cannot starve a large one. 0 ends the claim.
   void Claim(std::uint64_t bytes) { claimed_ = bytes; }
   bool has_claim() const { return claimed_ != 0; }
-  // Whether paused clients must give their memory back: there is a claim, or the data has grown into what was lent.
-  bool is_short() const { return has_claim() || (has_limit() && Committed() > bytes_max_); }
+  // Returns the bytes by which the accounts that cannot wait have grown into what was lent to others.
+  std::uint64_t Excess() const;
+  // Whether paused clients must give their memory back.
+  bool is_short() const { return has_claim() || Excess() > 0; }
 
  private:
-  static constexpr std::size_t kAccounts = 7;
+  static constexpr std::size_t kAccounts = 8;
 
   std::uint64_t Minimum(MemoryAccount account) const {
     return minimums_[static_cast<std::size_t>(account)];

@@ -82,7 +82,7 @@ class MemoryQueue {
   };
 
   static MemoryAccount AccountOf(const Lane& lane) {
-    return lane.is_get ? MemoryAccount::kSmallResponses : MemoryAccount::kLargeResponses;
+    return lane.is_get ? MemoryAccount::kLargeValues : MemoryAccount::kLargeResponses;
   }
   bool HasMemory(const Lane& lane, std::uint64_t bytes) const {
     return bytes <= ledger_->Available(AccountOf(lane));

@@ -313,7 +313,6 @@ class Replica::Impl {
 
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;
-    // reserved_bytes() is the index's memory, bytes(), plus the memory that deleting all keys would take.
     return machine_.store().history().reserved_bytes() +
            kLeaseBytes * machine_.store().leases().size();
   }
@@ -329,6 +328,7 @@ class Replica::Impl {
   }
 
   void CountMemory();
+  std::uint64_t CacheBytesMax() const;
   // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
   std::uint64_t CopiedBytesMax() const {
     return config_.memory_bytes_max == 0
@@ -345,8 +345,10 @@ class Replica::Impl {
       return {};
     }
     const std::uint64_t backlog = checkpoints_.backlog_bytes();
-    return backlog / 2 > config_.backlog_bytes_max ? Instant::Never()
-                                                   : pacer_.AcknowledgesAt(backlog);
+    const bool must_apply_first = is_applying() && memory_.IsBorrowing(MemoryAccount::kRaft);
+    return backlog / 2 > config_.backlog_bytes_max || must_apply_first
+               ? Instant::Never()
+               : pacer_.AcknowledgesAt(backlog);
   }
   // Returns when the pacer releases a held write or acknowledgement.
   Instant PacerDeadline() const {

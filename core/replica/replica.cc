@@ -93,7 +93,7 @@ Effects Replica::Impl::TakeEffects() {
   forwarding_.PrependMessages(from_node.messages);
   lag_.Update(node_, applied());
   const bool has_more_work = CanApply() || reads_.HasWork(machine_);
-  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
+  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : CacheBytesMax());
   Effects effects = Take(effects_);
   const kv::Effort applying = applier_.slice().Renew();
   const kv::Effort reading = reads_.RenewSlices();
@@ -152,6 +152,19 @@ void Replica::Impl::CountMemory() {
   raft_memory_.Resize(log.bytes() +
                       kEntryBytes * (log.last_index().value - log.base().index.value) +
                       checkpoints_.copied_bytes() + machine_.cache().bytes());
+}
+
+std::uint64_t Replica::Impl::CacheBytesMax() const {
+  const std::uint64_t limit = config_.memory_bytes_max;
+  if (limit == 0) {
+    return config_.cache_bytes;
+  }
+  if (checkpoints_.is_installing()) {
+    return 0;
+  }
+  // The cache may borrow half of what the data leaves unused.
+  const std::uint64_t unused = limit / 2 - std::min(limit / 2, data_memory_.bytes());
+  return std::min(config_.cache_bytes, limit / 16 + (memory_.is_short() ? 0 : unused / 2));
 }
 
 Status Replica::Impl::GetStatus(Instant now) const {

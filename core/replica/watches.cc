@@ -242,7 +242,8 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   if (request.id != 0 && stream.watches.count(request.id) != 0) {
     return refuse(WatchRefused::Reason::kIdTaken);
   }
-  if (stream.watches.size() >= kWatchesOfStreamMax || watches_.size() >= limits_.watches_max) {
+  const std::uint64_t watches_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
+  if (stream.watches.size() >= kWatchesOfStreamMax || watches_.size() >= watches_max) {
     return refuse(WatchRefused::Reason::kTooMany);
   }
   auto watch = std::make_unique<Watch>();

@@ -24,6 +24,7 @@ sim_src += files(
   'model/canonical_log.cc',
   'model/log_shadow.cc',
   'model/majorities.cc',
+  'model/memory_need.cc',
   'model/model_auth.cc',
   'model/model_machine.cc',
   'model/model_sessions.cc',

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "sim/load/exhaustion.h"
 
 namespace lockstep::sim {
 namespace {
@@ -226,6 +227,11 @@ void Load::StartBulkRequests() {
       client.Read(*watch, &response);
     }
   });
+}
+
+void Load::StartExhaustingMemory() {
+  process_.Start(
+      [this, client = Connect(members_.front())]() mutable { ExhaustMemory(client, settings_); });
 }
 
 void Load::StartCleanup() {

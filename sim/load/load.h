@@ -36,6 +36,8 @@ class Load {
   void StartSteadyWrites(const std::string& member, Duration interval);
   // Sends small requests that each affect all of Settings::bulk_keys.
   void StartBulkRequests();
+  // See Settings::filling_key_bytes.
+  void StartExhaustingMemory();
   // Deletes the keys of visits, and compacts all history.
   void StartCleanup();
   // Lets the tasks finish, and disconnects the paused clients.

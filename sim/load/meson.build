@@ -1,4 +1,5 @@
 sim_cold_src += files(
+  'exhaustion.cc',
   'load.cc',
   'load_client.cc',
   'visits.cc',

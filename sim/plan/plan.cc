@@ -168,7 +168,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->large_reads_bytes_max, {2 * config->large_reads_bytes_max});
   draw(&config->scrub_bytes_per_second, {0, 100});
   shorten({&config->maintenance_interval});
-  // No run reaches these four.
+  // Only plans with memory_bytes reach such limits.
   draw(&config->index_bytes_max, {1 << 30});
   draw(&config->watch_limits.revision_bytes_max, {1 << 28});
   if (config->read_bytes_max == kv::kReplyBytesMax) {
@@ -178,7 +178,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
 
   draw(&config->slice_units, {2 * config->slice_units});
   draw(&config->exclusive_read_bytes, {2 * config->exclusive_read_bytes});
-  draw(&config->read_and_index_bytes_max, {1 << 30});  // no run reaches it
+  draw(&config->read_and_index_bytes_max, {1 << 30});
   if (settings.memory_bytes == 0) {  // so that writes reserve their responses during faults too
     draw(&config->memory_bytes_max, {1 << 30});
   }

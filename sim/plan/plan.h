@@ -161,6 +161,7 @@ struct Settings {
   std::int64_t paused_listers = 0;
   std::int64_t paused_writers = 0;
   std::int64_t bulk_keys = 0;
+  std::int64_t filling_key_bytes = 0;
   std::int64_t absence_us = 0;
 
   std::int64_t buggify = 0;  // a bit for each BuggifyPoint

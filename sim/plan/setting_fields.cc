@@ -250,6 +250,10 @@ const std::vector<SettingField>& SettingFields() {
        "Keys with large, compressible values. After the rounds, small requests copy, read and "
        "delete all of them at once.",
        &Settings::bulk_keys, 0, 10'000},
+      {"filling_key_bytes",
+       "After the rounds, a client adds watches, and then keys of this length, until they are "
+       "refused. It deletes all at once, and must be able to write again. Needs memory_bytes.",
+       &Settings::filling_key_bytes, 0, 4000},
       {"absence_us",
        "After the rounds, a follower is down for this long, and must then catch up while writes "
        "continue.",

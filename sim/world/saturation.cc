@@ -73,6 +73,10 @@ void Saturation::Run() {
     load_.StartBulkRequests();
     AwaitClients();
   }
+  if (settings_.filling_key_bytes != 0 && settings_.memory_bytes != 0) {
+    load_.StartExhaustingMemory();
+    AwaitClients();
+  }
   RunFor(election_timeout_ * 4);
   CheckDeletedFiles();
   if (world_.judge().terms_led() != terms) {

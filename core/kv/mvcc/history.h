@@ -11,6 +11,7 @@
 #ifndef LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
 #define LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -146,10 +147,12 @@ class History {
   std::size_t size() const { return tree_.live_count(); }  // keys that are not deleted
   // The approximate memory of keys and versions, without values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
-  // bytes(), plus the memory needed to delete all keys in one entry: a tombstone for each, and its copy for the disk.
+  // bytes(), plus a reserve for the larger of two events that a follower cannot refuse. Deleting all keys takes a
+  // tombstone for each, and its copy for the disk. Installing a snapshot takes a second index, which can also use the
+  // memory of the log and the cache.
   std::size_t reserved_bytes() const {
     constexpr std::size_t kDeleteBytes = 144;
-    return bytes() + kDeleteBytes * size() + live_key_bytes_;
+    return bytes() + std::max(kDeleteBytes * size() + live_key_bytes_, bytes() * 3 / 7);
   }
   // The cache is not replicated state, so readers may add loaded values to it.
   ValueCache& cache() const { return cache_; }

@@ -226,7 +226,11 @@ void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
   phases_sampled_at_ = now;
   replica.VisitPending([this, now](RequestId id, RequestPhase phase) {
     if (const auto found = in_flight_.find(id); found != in_flight_.end()) {
-      found->second.Spend(phase, now);
+      InFlight& request = found->second;
+      request.Spend(phase, now);
+      if (phase == RequestPhase::kQueue && !std::exchange(request.is_queued, true)) {
+        total_.response_bytes -= request.cost.response_bytes;
+      }
     }
   });
 }
@@ -242,7 +246,7 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   Lane& lane = *request.lane;
   --lane.in_flight;
   lane.reserved_bytes -= request.cost.response_bytes;
-  total_.response_bytes -= request.cost.response_bytes;
+  total_.response_bytes -= request.is_queued ? 0 : request.cost.response_bytes;
   total_.log_bytes -= request.cost.log_bytes;
   Finished finished{.done = std::move(request.done), .hold = MemoryHold()};
   if (request.cost.response_bytes != 0) {

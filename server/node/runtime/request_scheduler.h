@@ -57,6 +57,7 @@ class RequestScheduler {
   void RemoveIdleLanes(Instant now);
 
   // Adds the time since the last sample to the current phase of each request in flight, if a sample is due.
+  // A request that waits in the replica, as for the memory of a large response, stops delaying other lanes.
   void SamplePhases(const Replica& replica, Instant now);
 
   struct Finished {
@@ -99,6 +100,7 @@ class RequestScheduler {
     Instant sampled_at;
     RequestRecord* trace = nullptr;
     Instant arrived = {};
+    bool is_queued = false;  // in the replica; its reservation no longer counts in total_
 
     void Spend(RequestPhase phase, Instant now) const {
       if (trace != nullptr) {

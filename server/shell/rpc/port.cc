@@ -31,6 +31,7 @@ constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 // Limits per connection and turn, so that no client starves the others.
 constexpr std::size_t kReadBytes = 64 << 10;
+constexpr std::size_t kShortReadBytes = 4 << 10;  // for what may begin an upload that must wait
 constexpr std::size_t kWriteBytes = 128 << 10;
 constexpr int kWritesPerTurn = 8;
 constexpr int kReadsAtShutdown = 16;
@@ -56,6 +57,7 @@ constexpr Duration kAnonymousSliceMin = Milliseconds(1);
 // Charged for the objects of a connection, and for those of OpenSSL before its first read.
 constexpr std::size_t kConnectionBytes = 2 << 10;
 constexpr std::size_t kTlsConnectionBytes = 16 << 10;
+constexpr std::size_t kIdleConnectionBytes = 32 << 10;  // an estimate, until the next tick
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
@@ -362,7 +364,7 @@ void Port::Open(int descriptor, bool is_plaintext) {
     return;
   }
   MemoryLedger& memory = *options_.memory;
-  if (memory.used(MemoryAccount::kConnections) >= memory.Attainable(MemoryAccount::kConnections)) {
+  if (!HasMemoryForConnection(memory)) {
     options_.on_refused();
     close(descriptor);
     return;
@@ -379,8 +381,7 @@ void Port::Open(int descriptor, bool is_plaintext) {
   Connection& connection =
       *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
            .first->second;
-  // An estimate for an idle HTTP/2 connection, until the next tick.
-  connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), 32 << 10);
+  connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), kIdleConnectionBytes);
   const std::size_t host_connections = ++connections_by_host_[HostOf(connection.peer)];
   if (host_connections > 1 && 2 * host_connections > connections_.size() &&
       !options_.admits_greedy(descriptor)) {
@@ -439,7 +440,10 @@ void Port::Read(Connection& connection) {
     return;
   }
   const std::int64_t tls_bytes_before = TlsBytesOfThread();
-  const ssize_t read = connection.socket.Read(input_.data(), input_.size());
+  const bool reads_little =
+      uploads_.MustWait(connection.id, dependencies_.receiving_bytes + dependencies_.serving_bytes);
+  const ssize_t read =
+      connection.socket.Read(input_.data(), reads_little ? kShortReadBytes : input_.size());
   connection.tls_bytes += TlsBytesOfThread() - tls_bytes_before;
   if (read == Socket::kClosed) {
     if (!connection.socket.tls_error().empty()) {
@@ -483,6 +487,9 @@ void Port::StartUploadTurns() {
   const std::uint64_t allowed =
       request_memory_.bytes() + options_.memory->Available(MemoryAccount::kRequests);
   uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 2, 1, options_.upload_budget_bytes));
+  dependencies_.receiving_bytes_max =
+      std::min(options_.receiving_bytes_max,
+               std::max<std::size_t>(allowed / 2, options_.upload_budget_bytes));
   for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
     if (const auto found = connections_.find(id); found != connections_.end()) {
       found->second->awaits_upload = false;
@@ -816,6 +823,25 @@ void Port::Tick() {
   }
   for (const std::uint64_t id : expired) {
     Close(*connections_.at(id));
+  }
+  CloseExcessConnections();
+}
+
+void Port::CloseExcessConnections() {
+  if (!MustCloseConnection(*options_.memory)) {
+    return;
+  }
+  std::vector<std::uint64_t> ids;
+  ids.reserve(connections_.size());
+  for (const auto& [id, connection] : connections_) {
+    ids.push_back(id);
+  }
+  std::ranges::sort(ids);
+  // The server for HTTP/1.1 releases its part later, so one tick closes at most half.
+  for (const std::size_t kept = (ids.size() + 1) / 2;
+       ids.size() > kept && MustCloseConnection(*options_.memory); ids.pop_back()) {
+    options_.on_refused();
+    Close(*connections_.at(ids.back()));
   }
 }
 

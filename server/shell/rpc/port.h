@@ -34,7 +34,7 @@ namespace lockstep::server::rpc {
 struct PortOptions : ConnectionOptions {
   const char* name = "port";                 // names the threads; at most 12 characters
   MemoryLedger* memory = UnlimitedMemory();  // must outlive the port's thread
-  // Called when a connection is closed at once, because the ledger has no memory for it.
+  // Called when a connection is closed because the ledger has no memory for it.
   std::function<void()> on_refused = [] {};
   // Once requests that are being received or served exceed this, large ones are read in turn (upload_queue.h).
   std::size_t upload_budget_bytes = SIZE_MAX;
@@ -133,6 +133,8 @@ class Port final : public CallReturn {
   // Serves anonymous connections round-robin, for about as long as this turn has spent on all other work.
   void ServeAnonymous();
   void Tick();
+  // Closes the newest connections, if the data has grown into their memory.
+  void CloseExcessConnections();
   void StartDraining();
   // Whether the port can close without any client losing a response.
   bool Drained() const;

@@ -1,4 +1,4 @@
-// The default ledger of ports.
+// How ports use the memory ledger.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_PORT_MEMORY_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_PORT_MEMORY_H_
@@ -11,6 +11,18 @@ namespace lockstep::server {
 inline MemoryLedger* UnlimitedMemory() {
   static MemoryLedger* const ledger = new MemoryLedger();
   return ledger;
+}
+
+// A connection cannot wait for memory. It may take a little of what is lent to paused clients, who must then return it.
+inline bool HasMemoryForConnection(const MemoryLedger& ledger) {
+  constexpr auto kAccount = MemoryAccount::kConnections;
+  return ledger.used(kAccount) < ledger.Attainable(kAccount) &&
+         (ledger.Available(kAccount) > 0 || ledger.Excess() < ledger.bytes_max() / 32);
+}
+
+inline bool MustCloseConnection(const MemoryLedger& ledger) {
+  constexpr auto kAccount = MemoryAccount::kConnections;
+  return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.bytes_max() / 16;
 }
 
 }  // namespace lockstep::server

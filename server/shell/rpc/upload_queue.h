@@ -28,6 +28,11 @@ class UploadQueue {
   // server holds `held_bytes` of requests. If not, it is queued, and must not be read until StartTurns() returns it.
   bool TryRead(std::uint64_t connection, std::size_t request_bytes, std::size_t held_bytes);
 
+  // Whether TryRead() would return false for a large request.
+  bool MustWait(std::uint64_t connection, std::size_t held_bytes) const {
+    return (!waiting_.empty() || held_bytes > budget_bytes_) && !active_.contains(connection);
+  }
+
   // Records a read. A turn ends once its bytes were read, or no large request is incomplete.
   void OnRead(std::uint64_t connection, std::size_t bytes, bool has_large_request);
 

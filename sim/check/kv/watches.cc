@@ -46,7 +46,8 @@ class WatchChecker : public Checker {
         state_.responses.MayFallBehind();
       }
       if (IsChecked(node)) {
-        state_.responses.Responded(node.id(), response, history.compacted(), reference().store());
+        state_.responses.Responded(node.id(), response, history.compacted(), reference().store(),
+                                   node.config().memory_bytes_max);
       }
     }
     if (may_fall_behind) {

@@ -56,6 +56,7 @@ void DrawAbsence(Random& random, Settings& settings) {
   settings.absence_us = 4'000'000;
   settings.spills_log = random.Between(1, 2);
   DrawSpeeds(random, 1 << 20, settings);
+  settings.filling_key_bytes = Pick(random, {0, 500, 900});
 }
 
 }  // namespace

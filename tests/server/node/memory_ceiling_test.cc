@@ -37,7 +37,7 @@ TEST(MemoryCeilingTest, FourCopiesOfAFollowersBacklogFitInAQuarter) {
   }
 }
 
-TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
+TEST(MemoryCeilingTest, RaisesNoDefaultAndLeavesTheCacheToTheLedger) {
   EXPECT_EQ(WithCeiling(65'536 * kMiB).core.cache_bytes, ReplicaConfig().cache_bytes);
   EXPECT_EQ(WithCeiling(128 * kMiB).core.cache_bytes, 8 * kMiB);
   EXPECT_EQ(WithCeiling(1024 * kMiB).core.watch_limits.watches_max, 131'072U);
@@ -57,7 +57,18 @@ TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {
   EXPECT_EQ(WithCeiling(4096 * kMiB).core.raft.appends_in_flight_max, 64U);
   Settings given;
   given.given["appends-in-flight-max"] = {"64"};
-  EXPECT_EQ(WithCeiling(256 * kMiB, given).core.raft.appends_in_flight_max, 64U);
+  given.memory_bytes_max = 256 * kMiB;
+  EXPECT_EQ(ApplyMemoryCeiling(&given).at("appends-in-flight-max"), 16U);
+  EXPECT_EQ(given.core.raft.appends_in_flight_max, 16U);
+}
+
+TEST(MemoryCeilingTest, RetainsALongLogOnDisk) {
+  Settings given;
+  given.core.raft.entries_retained_bytes = 4096 * kMiB;
+  given.given["entries-retained-bytes"] = {"4GiB"};
+  const raft::Config config = WithCeiling(256 * kMiB, given).core.raft;
+  EXPECT_EQ(config.entries_retained_bytes, 8 * kMiB);
+  EXPECT_EQ(config.spill_bytes_max, 4096 * kMiB);
 }
 
 TEST(MemoryLimitTest, IsTheLowestOfTheCgroupAndItsAncestors) {
