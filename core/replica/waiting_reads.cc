@@ -68,6 +68,12 @@ MemoryQueue::Lane LaneOf(const AwaitsRead& awaited) {
                                : read.keys.size() == 1 || !awaited.returns_range};
 }
 
+// Responses are encoded one at a time, so the program's overhead covers the copies of a moderate one.
+std::uint64_t MemoryOfResult(const Request& write, std::uint64_t bytes) {
+  constexpr std::uint64_t kModerateBytes = 2 << 20;
+  return write.is_buffered && bytes > kModerateBytes ? bytes + 3 * (bytes - kModerateBytes) : bytes;
+}
+
 Refusal ResponseTooLarge(std::string text) {
   return {.kind = RefusalKind::kInvalid,
           .leader = {},
@@ -212,8 +218,9 @@ bool WaitingReads::ReserveResponse(Request& request, kv::Transact& command,
     return true;
   }
   const MemoryQueue::Lane lane{.client = request.client, .is_get = !cost.returns_range};
-  if (!cost.has_long_range && budget_.WouldAdmit(lane, cost.result_bytes)) {
-    budget_.Reserve(id, lane, cost.result_bytes);
+  const std::uint64_t memory = MemoryOfResult(request, cost.result_bytes);
+  if (!cost.has_long_range && budget_.WouldAdmit(lane, memory)) {
+    budget_.Reserve(id, lane, memory);
     return true;
   }
   Read read{.keys = {}, .transaction = transaction};
@@ -486,7 +493,9 @@ std::uint64_t WaitingReads::MemoryOf(const Read& read, const kv::Work& work) con
 
 bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const kv::Work& work,
                            Requests& requests) {
-  const std::uint64_t memory = MemoryOf(awaited.read, work);
+  const std::uint64_t memory = awaited.reserves_result
+                                   ? MemoryOfResult(*awaited.resumes, work.memory_bytes())
+                                   : MemoryOf(awaited.read, work);
   if (memory < limits_.large_bytes) {
     return true;
   }

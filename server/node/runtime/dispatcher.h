@@ -116,6 +116,7 @@ class Dispatcher {
     // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
     // stuck while it is queued on a member without a leader, or while it may be waiting for other members or a disk.
     Duration stuck_timeout = {};
+    bool is_buffered = true;  // see Request::is_buffered
     RequestRecord* trace =
         nullptr;             // gets the user and the phases; must live until `done` is called
     Instant arrived = {};    // if set, a request that completes soon after gets no phases

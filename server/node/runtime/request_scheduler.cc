@@ -124,9 +124,15 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
                now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
                now, request.trace, request.arrived});
-  return {last_id_,         request.deadline,         std::move(request.body),
-          request.forwards, request.waits_for_leader, std::move(request.credentials),
-          request.client};
+  return {last_id_,
+          request.deadline,
+          std::move(request.body),
+          request.forwards,
+          request.waits_for_leader,
+          std::move(request.credentials),
+          request.client,
+          {},
+          request.is_buffered};
 }
 
 void RequestScheduler::Enqueue(ClientRequest request) {

@@ -383,8 +383,13 @@ void Port::Open(int descriptor, bool is_plaintext) {
            .first->second;
   connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), kIdleConnectionBytes);
   const std::size_t host_connections = ++connections_by_host_[HostOf(connection.peer)];
-  if (host_connections > 1 && 2 * host_connections > connections_.size() &&
-      !options_.admits_greedy(descriptor)) {
+  const bool is_greedy = host_connections > 1 && 2 * host_connections > connections_.size();
+  if (is_greedy && !LeavesMemoryForOtherHosts(memory)) {
+    options_.on_refused();
+    Close(connection);
+    return;
+  }
+  if (is_greedy && !options_.admits_greedy(descriptor)) {
     Close(connection);
     return;
   }

@@ -20,6 +20,11 @@ inline bool HasMemoryForConnection(const MemoryLedger& ledger) {
          (ledger.Available(kAccount) > 0 || ledger.Excess() < ledger.bytes_max() / 32);
 }
 
+inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
+  constexpr auto kAccount = MemoryAccount::kConnections;
+  return ledger.used(kAccount) < ledger.Attainable(kAccount) / 8 * 7;
+}
+
 inline bool MustCloseConnection(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
   return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.bytes_max() / 16;

@@ -165,7 +165,7 @@ FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_r
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
 FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client,
-       running_deadline)
+       running_deadline, is_buffered)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;
