@@ -10,7 +10,7 @@ from harness import Cluster
 
 from . import loads, replication
 from .data import DELETED, EVENTS, LISTED, MANY, REFILLED, ZEROS, Keys
-from .trial import SMALL_KEY, Trial
+from .trial import SMALL_KEY, Trial, start_members
 
 RECOVERY_TIMEOUT_S = 20
 CASE_TIMEOUT_FACTOR = 5  # times the timeout of one call
@@ -32,8 +32,10 @@ CLIENT_CASES = {
                         loads.kept_values, loads.kept_values_again, (ZEROS,)),
     'unread-writes': Case('40 unread responses of writing transactions, of 10 MB each',
                           loads.unread_writes, loads.transaction_again, (LISTED,)),
-    'transaction-ranges': Case('a range of 240 MB in a writing transaction, and in a nested one',
-                               loads.transaction_ranges, loads.transaction_again, (LISTED,)),
+    'writing-range': Case('a range of 240 MB in a writing transaction',
+                          loads.range_in_write, loads.transaction_again, (LISTED,)),
+    'nested-range': Case('a range of 240 MB in a nested transaction',
+                         loads.range_in_nested, loads.transaction_again, (LISTED,)),
     'delete-previous': Case('a delete that returns 240 MB of previous values',
                             loads.delete_previous, loads.delete_again, (DELETED,)),
     'watched-delete': Case('a delete of 300,000 keys with four watchers: paused or not, with prev_kv or not',
@@ -55,10 +57,17 @@ CLIENT_CASES = {
 
 
 async def together(trial: Trial) -> None:
+    # A member may refuse new connections, so the other loads connect before those that open thousands.
+    async def run(case: Case) -> None:
+        await asyncio.sleep(8 if case.load in (loads.partial_requests, loads.idle_connections) else 0)
+        await case.load(trial)
+
     await replication.outrun_follower(trial)
-    trial.pause_seconds = 15  # so that the loads overlap
+    pooled = 100 + trial.scaled(100)
+    await trial.send(pooled * [loads.SMALL_GET], concurrency=pooled)
+    trial.pause_seconds = 20  # so that the loads overlap
     trial.timeout *= 2
-    await asyncio.gather(replication.install_snapshot(trial), *(case.load(trial) for case in CLIENT_CASES.values()))
+    await asyncio.gather(replication.install_snapshot(trial), *map(run, CLIENT_CASES.values()))
 
 
 async def all_again(trial: Trial) -> bool:
@@ -82,6 +91,12 @@ CASES = {
     'reboot': Case('a follower that misses 40 MB of writes, which must need no snapshot',
                    replication.reboot, loads.put_again, members=3),
 }
+
+
+async def fill(trial: Trial, data: tuple[Keys, ...]) -> None:
+    for keys in data:
+        assert await trial.fill(keys), f'the initial data was refused: {trial.outcomes}'
+    trial.disconnect()
 
 
 async def is_served_again(trial: Trial, case: Case) -> bool:
@@ -128,7 +143,7 @@ class Runner:
         with Cluster(self.programs, case.members, flags=flags) as cluster:
             if case.data:
                 self._prepare(cluster, case.data)
-            trial = Trial(cluster.start(), self.limit)
+            trial = Trial(start_members(cluster), self.limit)
             trial.leader.put(SMALL_KEY)
             asyncio.run(measure(trial, case))
             if self.logs:
@@ -146,9 +161,7 @@ class Runner:
             first.client_port, first.peer_port = self._ports[data]
             shutil.copytree(copy, first.data_dir)
             return
-        filler = Trial(cluster.start(), self.limit)
-        for keys in data:
-            assert asyncio.run(filler.fill(keys)), f'the initial data was refused: {filler.outcomes}'
+        asyncio.run(fill(Trial(start_members(cluster), self.limit), data))
         cluster.wait_converged()
         for member in cluster:
             member.stop()

@@ -19,8 +19,8 @@ TAIL_BYTES = 512
 class Call:
     """One stream. It receives only the default window until resume() is called."""
 
-    def __init__(self, connection: 'Connection', stream: int, body: bytes, half_closes: bool) -> None:
-        self.connection, self.stream = connection, stream
+    def __init__(self, connection: 'Connection', stream: int, path: str, body: bytes, half_closes: bool) -> None:
+        self.connection, self.stream, self.path = connection, stream, path
         self.unsent, self.half_closes = memoryview(body), half_closes
         self.send_credit = 0  # relative to the server's initial window
         self.status, self.details = '', ''
@@ -50,7 +50,7 @@ class Call:
         try:
             await asyncio.wait_for(self._ended.wait(), timeout)
         except TimeoutError:
-            self.end(TIMEOUT)
+            self.end(TIMEOUT, f'{self.path}, {len(self.unsent)} bytes unsent, {self.received_bytes} received')
         return self
 
     def receive(self, data: memoryview) -> None:
@@ -85,7 +85,7 @@ class Connection(asyncio.Protocol):
 
     def start(self, path: str, body: bytes, half_closes: bool = True) -> Call:
         """Starts a paused call. `body` includes gRPC's message prefix."""
-        call = self.calls[self._next_stream] = Call(self, self._next_stream, body, half_closes)
+        call = self.calls[self._next_stream] = Call(self, self._next_stream, path, body, half_closes)
         self._next_stream += 2
         if self.transport.is_closing():
             call.end(DISCONNECTED)

@@ -131,8 +131,11 @@ async def unread_writes(trial: Trial) -> None:
     await trial.finish(*calls)
 
 
-async def transaction_ranges(trial: Trial) -> None:
+async def range_in_write(trial: Trial) -> None:
     await send_largest(trial, 'writing range', lambda count: writing_range(0, count), trial.scaled(LISTED.count))
+
+
+async def range_in_nested(trial: Trial) -> None:
     await send_largest(trial, 'nested range', nested_range, trial.scaled(LISTED.count))
 
 

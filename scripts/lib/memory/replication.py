@@ -8,14 +8,14 @@ from harness.rpc import ETCD
 
 from . import loads
 from .data import HUGE, MB, NOISE, STEADY, TINY, etcd
-from .trial import Trial
+from .trial import Trial, metric, start_members
 
 WRITTEN_BYTES_PER_SECOND = 5 * MB
 SHORT_LOG = ('--entries-retained=10',)  # a member that was down then needs a snapshot
 
 
 def applied_index(member: Member) -> int:
-    return int(member.metrics()['lockstep_applied_index'])
+    return metric(member, 'lockstep_applied_index')
 
 
 async def stop_follower(trial: Trial) -> None:
@@ -26,16 +26,19 @@ async def stop_follower(trial: Trial) -> None:
 async def start_follower(trial: Trial) -> int:
     """Waits until the follower has caught up. Returns the number of snapshot transfers that were started."""
     def has_caught_up() -> bool:
-        target = applied_index(trial.leader)
-        time.sleep(0.25)
-        return applied_index(trial.follower) >= target
+        try:
+            target = applied_index(trial.leader)
+            time.sleep(0.25)
+            return applied_index(trial.follower) >= target
+        except AssertionError:  # a starting or busy member may refuse to serve metrics
+            return False
 
     start = time.monotonic()
     await asyncio.to_thread(trial.follower.restart)
     is_done = await trial.wait(has_caught_up)
     replaced = sum(member.log().count('event=snapshot-replaced') for member in trial.cluster)
     installed = trial.follower.log().count('event=snapshot-installed')
-    is_receiving = not installed and trial.follower.metrics().get('lockstep_snapshot_stored_bytes_total', 0) > 0
+    is_receiving = not installed and metric(trial.follower, 'lockstep_snapshot_stored_bytes_total') > 0
     transfers = replaced + installed + is_receiving
     trial.notes.append(f'transfers {transfers} ({installed} installed) in {time.monotonic() - start:.0f} s')
     trial.expect(is_done, 'the follower did not catch up')
@@ -59,7 +62,7 @@ async def install_snapshot(trial: Trial) -> None:
 async def kept_values_replayed(trial: Trial) -> None:
     await loads.kept_values(trial)
     await trial.kill(*trial.cluster)
-    await asyncio.to_thread(trial.cluster.start)
+    await asyncio.to_thread(start_members, trial.cluster)
     for member in trial.cluster:
         await trial.start_gets(member)
     await trial.pause()

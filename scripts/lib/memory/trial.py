@@ -21,6 +21,19 @@ SMALL_KEY = b'small'
 GET_TIMEOUT_S = 5
 
 
+def start_members(cluster: Cluster) -> Cluster:
+    """Gives each member a metrics port, because heavy clients may exhaust the client port's connections."""
+    for member in cluster:
+        member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', wait=False)
+    for member in cluster:
+        member.wait_listening()
+    return cluster
+
+
+def metric(member: Member, name: str) -> int:
+    return int(member.metrics(port=member.spare_port).get(name, 0))
+
+
 class Peaks(Repeater):
     """Samples the anonymous resident memory of all members, across restarts."""
 
@@ -46,6 +59,7 @@ class SmallGets(Repeater):
     interval = 0.05
 
     def __init__(self, member: Member) -> None:
+        self._member = member
         self._get = Client(member).method('Range')
         self.durations: list[float] = []
         self.failures: Counter[str] = Counter()
@@ -56,7 +70,7 @@ class SmallGets(Repeater):
             if not self._get({'key': SMALL_KEY}, timeout=GET_TIMEOUT_S).kvs:
                 self.failures['the key is missing'] += 1
         except grpc.RpcError as error:
-            self.failures[f'{error.code().name}: {error.details()}'] += 1
+            self.failures[f'{self._member}: {error.code().name}: {error.details()}'] += 1
         self.durations.append(time.monotonic() - start)
 
 
@@ -75,6 +89,7 @@ class Trial:
         self.notes: list[str] = []
         self.errors: list[str] = []
         self._connections: list[Connection] = []
+        self._pool: list[Connection] = []  # idle connections of send()
         self._probes = {member: contextlib.ExitStack() for member in cluster}
 
     @property
@@ -131,11 +146,13 @@ class Trial:
         remaining = iter(requests)
 
         async def work() -> bool:
-            with contextlib.closing(await self.connect()) as connection:
-                for request in remaining:
-                    if not await self.finish(connection.start(*request)):
-                        return False
-            return True
+            self._pool = [each for each in self._pool if not each.transport.is_closing()]
+            connection = self._pool.pop() if self._pool else await self.connect()
+            is_served = True
+            while is_served and (request := next(remaining, None)):
+                is_served = await self.finish(connection.start(*request))
+            self._pool.append(connection)
+            return is_served
         return all(await asyncio.gather(*(work() for _ in range(concurrency))))
 
     async def fill(self, keys: Keys) -> bool:
