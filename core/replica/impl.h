@@ -336,7 +336,19 @@ class Replica::Impl {
                : std::max(config_.memory_bytes_max / 32, config_.limits.request_bytes_max);
   }
 
-  bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
+  // As the rows for the next checkpoint grow, it first becomes due, then writes wait, and then applying does.
+  bool RowsExceed(std::uint64_t part_of_memory) const {
+    return config_.memory_bytes_max != 0 &&
+           checkpoints_.row_bytes() > config_.memory_bytes_max / part_of_memory;
+  }
+  bool AwaitsCheckpoint() const {
+    return (checkpoints_.copied_bytes() > CopiedBytesMax() || RowsExceed(16)) &&
+           !machine_.is_applying() && machine_.CanBeStored();
+  }
+  bool HasBacklog() const {
+    return checkpoints_.backlog_bytes() > config_.backlog_bytes_max ||
+           (RowsExceed(24) && checkpoints_.is_in_flight());
+  }
   bool HoldsWrites() const { return HasBacklog() || is_paced_; }  // at the limit, or near it
 
   // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
@@ -345,7 +357,8 @@ class Replica::Impl {
       return {};
     }
     const std::uint64_t backlog = checkpoints_.backlog_bytes();
-    const bool must_apply_first = is_applying() && memory_.IsBorrowing(MemoryAccount::kRaft);
+    const bool must_apply_first =
+        is_applying() && (memory_.IsBorrowing(MemoryAccount::kRaft) || AwaitsCheckpoint());
     return backlog / 2 > config_.backlog_bytes_max || must_apply_first
                ? Instant::Never()
                : pacer_.AcknowledgesAt(backlog);

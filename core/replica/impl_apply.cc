@@ -27,8 +27,8 @@ void Replica::Impl::ProcessAfterInput() {
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   ResumeConfirmed();
   commit_notice_.SendIfDue(node_);
-  if (std::optional<Checkpoint> checkpoint =
-          checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
+  if (std::optional<Checkpoint> checkpoint = checkpoints_.Begin(
+          machine_, reserve_.disk_is_short() || RowsExceed(64) || AwaitsCheckpoint())) {
     pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
     effects_.state_writes.emplace_back(*std::move(checkpoint));
   }
@@ -167,9 +167,8 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
   const bool outruns_watch =
       awaited && !machine_.is_applying() &&
       machine_.revision().value > awaited->value + config_.watch_limits.versions_at_once / 4;
-  const bool awaits_checkpoint = checkpoints_.copied_bytes() > CopiedBytesMax();
   return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch &&
-         !awaits_checkpoint;
+         !AwaitsCheckpoint();
 }
 
 bool Replica::Impl::MayStartEntry(const raft::Entry& entry) {
@@ -217,9 +216,6 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
       entry.payload.size() + after.kept_value_bytes - before_entry_.kept_value_bytes,
       after.erased_bytes - before_entry_.erased_bytes);
   checkpoints_.AddCopied(after.kept_value_bytes - before_entry_.kept_value_bytes);
-  if (checkpoints_.copied_bytes() > CopiedBytesMax()) {
-    checkpoints_.Request();
-  }
   digests_.EntryApplied(entry, machine_);  // may record a hash of the data, to compare with peers
   requests_.EntryApplied(entry, std::move(result));
   if (entry.kind == raft::EntryKind::kMembership && !machine_.membership().membership.IsJoint()) {

@@ -149,9 +149,11 @@ void Replica::Impl::CountMemory() {
   data_memory_.Resize(IndexBytes() + machine_.session_reply_bytes() +
                       kWatchBytes * watches_.size());
   const raft::Log& log = node_.log();
-  raft_memory_.Resize(log.bytes() +
-                      kEntryBytes * (log.last_index().value - log.base().index.value) +
-                      checkpoints_.copied_bytes() + machine_.cache().bytes());
+  // The index has reserved the rows of a large delete.
+  raft_memory_.Resize(
+      log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
+      checkpoints_.copied_bytes() +
+      std::min(checkpoints_.row_bytes(), config_.memory_bytes_max / 16) + machine_.cache().bytes());
 }
 
 std::uint64_t Replica::Impl::CacheBytesMax() const {

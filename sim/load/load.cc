@@ -37,6 +37,16 @@ pb::WatchRequest PrefixWatchRequest(const char* prefix, bool with_previous) {
   return request;
 }
 
+void CompactAllHistory(LoadClient& client) {
+  pb::PutRequest put;  // a compaction keeps the deletes of its own revision
+  put.set_key(kVisitPrefix);
+  pb::PutResponse response;
+  client.Call("KV/Put", put, &response);
+  pb::CompactionRequest compaction;
+  compaction.set_revision(response.header().revision());
+  client.Try("KV/Compact", compaction);  // the leader may have been quicker
+}
+
 }  // namespace
 
 Load::Load(const Settings& settings, Scheduler& scheduler, RpcNetwork& network,
@@ -105,6 +115,7 @@ void Load::StartRound() {
   StartGets();
   StartWatcher();
   StartVisitors();
+  StartDisturbance();
 }
 
 void Load::StartWriters() {
@@ -193,6 +204,22 @@ void Load::StartPausedClients() {
   start(settings_.paused_writers, "KV/Txn", [](bool) { return WritingListRequest(kLoadPrefix); });
 }
 
+// Most paused clients leave, and the history is compacted. No request may then wait for those that stay.
+void Load::StartDisturbance() {
+  process_.Start([this, client = Connect(members_.front())]() mutable {
+    process_.Sleep(Microseconds(settings_.saturated_round_us / 2));
+    if (settings_.visitors != 0) {
+      return;  // their watches need the history
+    }
+    for (std::size_t i = 0; i < unread_.size(); ++i) {
+      if (i % 8 != 7) {
+        unread_[i].reset();
+      }
+    }
+    CompactAllHistory(client);
+  });
+}
+
 void Load::StartSteadyWrites(const std::string& member, Duration interval) {
   Repeat([this, interval, client = Connect(member)] {
     process_.Start([this, own = client]() mutable { PutNext(own); });
@@ -238,13 +265,7 @@ void Load::StartCleanup() {
   process_.Start([client = Connect(members_.front())]() mutable {
     pb::DeleteRangeRequest removal;
     client.Call("KV/DeleteRange", *SetPrefix(kVisitPrefix, &removal));
-    pb::PutRequest put;  // a compaction keeps the deletes of its own revision
-    put.set_key(kVisitPrefix);
-    pb::PutResponse response;
-    client.Call("KV/Put", put, &response);
-    pb::CompactionRequest compaction;
-    compaction.set_revision(response.header().revision());
-    client.Try("KV/Compact", compaction);  // the leader may have been quicker
+    CompactAllHistory(client);
   });
 }
 

@@ -68,6 +68,7 @@ class Load {
   void StartWatcher();
   void StartVisitors();
   void StartPausedClients();
+  void StartDisturbance();
 
   const Settings& settings_;
   RpcNetwork& network_;

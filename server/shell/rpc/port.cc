@@ -73,6 +73,13 @@ int UnacknowledgedBytes(int connection) {
   return ioctl(connection, SIOCOUTQ, &bytes) == 0 ? bytes : 0;
 }
 
+// Megabytes in the send buffer would hide a slow reader's progress, and take memory that no ledger counts. Has no effect
+// on Unix sockets.
+void LimitUnsentBytes(int connection) {
+  constexpr int kUnsentBytesMax = 128 << 10;
+  setsockopt(connection, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax, sizeof(kUnsentBytesMax));
+}
+
 // Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
 std::string PeerOf(int connection, std::uint64_t id) {
   sockaddr_storage address{};
@@ -538,6 +545,9 @@ void Port::DetectProtocol(Connection& connection, std::string first) {
       connection.first = std::move(first);
       return;
     }
+    if (options_.memory->has_limit()) {
+      LimitUnsentBytes(connection.socket.descriptor());
+    }
     connection.http2 =
         std::make_unique<Http2Connection>(connection.id, connection.peer, &dependencies_);
     if (const X509* const certificate = connection.socket.verified_certificate()) {
@@ -552,10 +562,7 @@ void Port::DetectProtocol(Connection& connection, std::string first) {
     Close(connection);
     return;
   }
-  // Megabytes in the send buffer would hide a slow reader's progress from the idle timeout. Fails for Unix sockets.
-  constexpr int kUnsentBytesMax = 128 << 10;
-  setsockopt(connection.socket.descriptor(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax,
-             sizeof(kUnsentBytesMax));
+  LimitUnsentBytes(connection.socket.descriptor());
   options_.serve_http(pair[1], connection.peer, connection.socket.is_tls());
   connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
   PumpRelay(connection);

@@ -449,6 +449,9 @@ class SpinChecker : public Checker {
   void RequestArrives(const SimNode& node, const Request& request) override {
     const std::pair causes(node.machine().world.calls.frames(),
                            node.replica().machine().applied_index());
+    if (causes.first != causes_.first) {
+      new_frames_ = causes.first - causes_.first;  // a paused node handles them all at once
+    }
     if (std::exchange(causes_, causes) != causes || node.now() > since_ + Window(node)) {
       since_ = node.now();
       repeats_.clear();
@@ -463,7 +466,7 @@ class SpinChecker : public Checker {
     const std::uint64_t queued_max = context_.settings.serves_program ? context_.program_inputs
                                      : is_range                       ? 0
                                                 : context_.plan.operations.size();
-    if (causes.first > 0 && repeats > kRepeatsMax + queued_max) {
+    if (causes.first > 0 && repeats > kRepeatsMax + queued_max + new_frames_) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
@@ -483,6 +486,7 @@ class SpinChecker : public Checker {
   }
 
   std::pair<std::uint64_t, Index> causes_;
+  std::uint64_t new_frames_ = 0;
   SimTime since_;
   std::map<Range, std::uint64_t> repeats_;
 };

@@ -70,7 +70,7 @@ const SimNode& HealthyLeader(const User& user, const CallStart& start) {
   }
   user.Fail("stable-leader",
             absl::StrCat("called node ", start.member.value,
-                         " in the liveness phase, but nobody leads its term ", term.value));
+                         " in the liveness phase, but no node is the leader of term ", term.value));
 }
 
 void CheckRedirect(const User& user, const CallStart& start, const net::CallStatus& status) {

@@ -254,7 +254,7 @@ class WatchStream {
 
   void Check(const pb::WatchResponse& response) {
     if (response.created()) {
-      user_.Require(!creating_.empty(), kWatchProperty, start_, "nobody has created a watch",
+      user_.Require(!creating_.empty(), kWatchProperty, start_, "no create request is pending",
                     response);
       const Creation creation = std::move(creating_.front());
       creating_.pop_front();
