@@ -32,7 +32,7 @@ class WatchChecker : public Checker {
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     const kv::History& history = node.replica().machine().store().history();
     const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
-                                 HasTinyWindow(node) ||
+                                 HasTinyWindow(node) || context_.settings.paused_watchers != 0 ||
                                  HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
     for (const WatchResponse& response : effects.watch_answers) {
       const std::uint64_t unread = std::exchange(state_.unread[response.stream],

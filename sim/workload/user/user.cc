@@ -264,7 +264,8 @@ bool User::MayHaveTooManySnapshots() const {
 bool User::MayDelayDefragment() const {
   return HasAction(world.plan, ClientAction::kStalledClient) ||
          HasAction(world.plan, ClientAction::kEtcdSnapshot) ||
-         HasAction(world.plan, ClientAction::kLargeRevision);
+         HasAction(world.plan, ClientAction::kLargeRevision) ||
+         std::ranges::count(world.plan.faults, kForever, &Fault::lasts) > 0;
 }
 
 bool User::HasTinyLimits() const {
