@@ -42,6 +42,9 @@ class WarningChecker : public Checker {
     }
     std::string text(event);
     for (const server::Field& field : fields) {
+      if (field.name() == "operation" && field.value() == "auth") {
+        return;  // concurrent logins wait for each other's password hashes
+      }
       if (field.name() == "peer") {
         const SimNode* const peer = FindNode(context_.nodes, {std::stoull(field.value())});
         if (peer == nullptr || !liveness.IsTarget(peer->number())) {
