@@ -124,9 +124,15 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
                now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
                now, request.trace, request.arrived});
-  return {last_id_,         request.deadline,         std::move(request.body),
-          request.forwards, request.waits_for_leader, std::move(request.credentials),
-          request.client};
+  return {last_id_,
+          request.deadline,
+          std::move(request.body),
+          request.forwards,
+          request.waits_for_leader,
+          std::move(request.credentials),
+          request.client,
+          {},
+          request.is_buffered};
 }
 
 void RequestScheduler::Enqueue(ClientRequest request) {
@@ -226,7 +232,11 @@ void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
   phases_sampled_at_ = now;
   replica.VisitPending([this, now](RequestId id, RequestPhase phase) {
     if (const auto found = in_flight_.find(id); found != in_flight_.end()) {
-      found->second.Spend(phase, now);
+      InFlight& request = found->second;
+      request.Spend(phase, now);
+      if (phase == RequestPhase::kQueue && !std::exchange(request.is_queued, true)) {
+        total_.response_bytes -= request.cost.response_bytes;
+      }
     }
   });
 }
@@ -242,7 +252,7 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   Lane& lane = *request.lane;
   --lane.in_flight;
   lane.reserved_bytes -= request.cost.response_bytes;
-  total_.response_bytes -= request.cost.response_bytes;
+  total_.response_bytes -= request.is_queued ? 0 : request.cost.response_bytes;
   total_.log_bytes -= request.cost.log_bytes;
   Finished finished{.done = std::move(request.done), .hold = MemoryHold()};
   if (request.cost.response_bytes != 0) {

@@ -452,6 +452,9 @@ class SpinChecker : public Checker {
   void RequestArrives(const SimNode& node, const Request& request) override {
     const std::pair causes(node.machine().world.calls.frames(),
                            node.replica().machine().applied_index());
+    if (causes.first != causes_.first) {
+      new_frames_ = causes.first - causes_.first;  // a paused node handles them all at once
+    }
     if (std::exchange(causes_, causes) != causes || node.now() > since_ + Window(node)) {
       since_ = node.now();
       repeats_.clear();
@@ -467,7 +470,7 @@ class SpinChecker : public Checker {
     // Without any frame, a test submits the requests itself.
     // An external program may have any number of equal requests queued, up to all that it has sent.
     const std::uint64_t queued_max = context_.settings.serves_program ? context_.program_inputs : 0;
-    if (causes.first > 0 && repeats > kRepeatsMax + queued_max) {
+    if (causes.first > 0 && repeats > kRepeatsMax + queued_max + new_frames_) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
@@ -499,6 +502,7 @@ class SpinChecker : public Checker {
 
   std::uint64_t calls_matched_ = 0;
   std::pair<std::uint64_t, Index> causes_;
+  std::uint64_t new_frames_ = 0;
   SimTime since_;
   std::map<Range, std::uint64_t> repeats_;
 };
