@@ -797,7 +797,8 @@ std::optional<Revision> Watches::AwaitedRevision() const {
   std::optional<Revision> first;
   for (const std::uint64_t number : awaiting_values_) {
     const Watch& watch = *watches_.at(number);
-    if (!IsFull(*watch.stream)) {
+    // Other streams may have released memory since this one was full. Its watches still wait for its client.
+    if (!IsFull(*watch.stream) && watch.stream->waiting.empty()) {
       first = std::min(first.value_or(watch.next), watch.next);
     }
   }
