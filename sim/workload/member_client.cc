@@ -276,9 +276,13 @@ net::CallResult MemberClient::CallOnce(const std::string& method,
 }
 
 net::CallResult MemberClient::Call(const std::string& method,
-                                   const google::protobuf::MessageLite& request) {
+                                   const google::protobuf::MessageLite& request,
+                                   const std::function<void(const net::CallStatus&)>& check_error) {
   while (true) {
     net::CallResult result = CallOnce(method, request);
+    if (!result.status.ok() && check_error != nullptr) {
+      check_error(result.status);
+    }
     if (IsFinal(result.status.code)) {
       world_.probes.Count(Probe::kMembershipChangeInvalid);
     }
@@ -304,12 +308,12 @@ void MemberClient::ChangeAsEtcd(const std::string& method,
                                 const google::protobuf::MessageLite& request, NodeId id,
                                 MemberResponses::Condition is_done) {
   const MemberResponses responses(world_.judge, DescribeChange(method, id), std::move(is_done));
-  const net::CallResult result = Call(kEtcdClusterService + method, request);
+  const net::CallResult result =
+      Call(kEtcdClusterService + method, request,
+           [&](const net::CallStatus& status) { responses.Failed(status, id); });
   if (result.status.ok()) {
     responses.Succeeded(ParseAs<Response>(result.response).members());
     world_.probes.Count(Probe::kMembershipChangedAsEtcd);
-  } else if (result.status.code == absl::StatusCode::kNotFound) {
-    responses.NotFound(id);
   }
 }
 

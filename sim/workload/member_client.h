@@ -52,7 +52,8 @@ class MemberClient {
   const SimNode* PickMachine();
   net::CallResult CallOnce(const std::string& method, const google::protobuf::MessageLite& request);
   // Retries CallOnce(), and returns the last result.
-  net::CallResult Call(const std::string& method, const google::protobuf::MessageLite& request);
+  net::CallResult Call(const std::string& method, const google::protobuf::MessageLite& request,
+                       const std::function<void(const net::CallStatus&)>& check_error = nullptr);
   void Change(const std::string& method, const google::protobuf::MessageLite& request, NodeId id,
               MemberResponses::Condition is_done);
   template <class Response>
