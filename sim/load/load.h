@@ -32,14 +32,23 @@ class Load {
   void StartFilling();
   // Starts all clients of the plan. Each round does the same work.
   void StartRound();
-  // Puts a value through `member` in each `interval`.
+  // Starts clients that a fault is about to interrupt. Until EndFault(), a failed call only ends its task.
+  void StartBeforeFault();
+  void EndFault();
+  // Runs `script` on a new connection.
+  void StartScript(const std::string& member, std::function<void(LoadClient&)> script);
+  // See Settings::contests.
+  void StartContests();
+  // Overwrites one of a few keys through `member` in each `interval`, and compacts after every kPutsPerCompaction.
   void StartSteadyWrites(const std::string& member, Duration interval);
   // Sends small requests that each affect all of Settings::bulk_keys.
   void StartBulkRequests();
   // See Settings::filling_key_bytes.
   void StartExhaustingMemory();
-  // Deletes the keys of visits, and compacts all history.
+  // Deletes what visits have left, and compacts all history.
   void StartCleanup();
+  // Deletes all keys of the phase, and compacts all history.
+  void StartDeletingAll();
   // Lets the tasks finish, and disconnects the paused clients.
   void Stop();
   bool idle() const { return process_.task_count() == 0; }
@@ -53,20 +62,28 @@ class Load {
   Duration slowest_read() const { return slowest_read_; }
 
   static constexpr std::int64_t kCallsPerWriter = 4;
+  static constexpr std::int64_t kPutsPerCompaction = 8;
 
  private:
   LoadClient Connect(const std::string& member, bool is_paused = false);
   const std::string& MemberFor(std::size_t client) const {
     return members_[client % members_.size()];
   }
+  void Start(std::function<void()> task);
   // Calls `step` again and again, until Stop().
   void Repeat(std::function<void()> step);
-  void PutNext(LoadClient& client);
+  void Put(LoadClient& client, std::int64_t key);
+  void PutNext(LoadClient& client) { Put(client, next_key_++); }
+  // For what must pass through the log, behind the puts of the writers.
+  void CheckLeaseDelay(Instant due);
   void StartWriters();
   void StartListers();
   void StartGets();
+  void StartRenewals();
   void StartWatcher();
+  void StartExpiry();
   void StartVisitors();
+  void StartMalformedCalls();
   void StartPausedClients();
   void StartDisturbance();
 
@@ -76,6 +93,7 @@ class Load {
   Random random_;
   Process process_;
   bool is_stopped_ = false;
+  bool has_fault_ = false;
   std::int64_t last_number_ = 1'000'000;  // of a connection or a visit; all have the same length
   std::int64_t next_key_ = 0;
   std::deque<Visitor> residents_;

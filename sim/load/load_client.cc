@@ -13,6 +13,14 @@ std::string MethodPath(std::string_view method) {
   return (method.starts_with('/') ? "" : "/etcdserverpb.") + std::string(method);
 }
 
+void RequireLoadCall(const net::CallStatus& status, std::string_view method,
+                     const std::string& address) {
+  if (!status.ok()) {
+    throw Violation("progress", absl::StrCat("in the saturated phase, ", std::string(method),
+                                             " failed at ", address, ": ", status.text));
+  }
+}
+
 }  // namespace
 
 LoadClient::LoadClient(RpcNetwork& network, Process& process, std::string address,
@@ -37,10 +45,16 @@ net::CallStatus LoadClient::Try(std::string_view method, const Message& request,
 }
 
 void LoadClient::Call(std::string_view method, const Message& request, Message* response) {
-  if (const net::CallStatus status = Try(method, request, response); !status.ok()) {
-    throw Violation("progress", absl::StrCat("in the saturated phase, ", std::string(method),
-                                             " failed at ", address_, ": ", status.text));
+  RequireLoadCall(Try(method, request, response), method, address_);
+}
+
+void LoadClient::Retry(std::string_view method, const Message& request, Duration patience) {
+  const Instant end = process_.Now() + patience;
+  net::CallStatus status = Try(method, request);
+  for (; !status.ok() && process_.Now() < end; status = Try(method, request)) {
+    process_.Sleep(patience / 100);
   }
+  RequireLoadCall(status, method, address_);
 }
 
 void LoadClient::Abandon(std::string_view method, const Message& request, Duration time) {
@@ -62,6 +76,34 @@ void LoadClient::Read(net::CallStream& stream, Message* response) {
         absl::StrCat("in the saturated phase, ", address_, " sent no ", response->GetTypeName(),
                      ": ", stream.status() ? stream.status()->text : "the stream is silent"));
   }
+}
+
+LoadClient LoadClient::WithToken(const std::string& token) const {
+  LoadClient client = *this;
+  client.transport_ = std::make_shared<SimTransport>(*transport_);
+  client.transport_->headers = {{"token", token}, {kCommonNameHeader, kNoCertificate}};
+  return client;
+}
+
+etcdserverpb::RangeRequest ListRequest(const std::string& prefix, bool is_descending) {
+  etcdserverpb::RangeRequest request;
+  SetPrefix(prefix, &request)
+      ->set_sort_order(is_descending ? etcdserverpb::RangeRequest::DESCEND
+                                     : etcdserverpb::RangeRequest::NONE);
+  return request;
+}
+
+etcdserverpb::TxnRequest WritingListRequest(const std::string& prefix) {
+  etcdserverpb::TxnRequest request;
+  request.add_success()->mutable_request_put()->set_key(kVisitPrefix);
+  *request.add_success()->mutable_request_range() = ListRequest(prefix, false);
+  return request;
+}
+
+etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool with_previous) {
+  etcdserverpb::WatchRequest request;
+  SetPrefix(prefix, request.mutable_create_request())->set_prev_kv(with_previous);
+  return request;
 }
 
 }  // namespace lockstep::sim

@@ -10,11 +10,15 @@
 #include <string>
 #include <string_view>
 
+#include "net/proto/etcd/rpc.pb.h"
 #include "net/transport.h"
 #include "sim/base/process.h"
 #include "sim/machine/rpc_network.h"
 
 namespace lockstep::sim {
+
+// The prefix of the keys, users and roles that are deleted after each round.
+inline constexpr char kVisitPrefix[] = "~visit/";
 
 // The calls block, so only tasks of the process may make them.
 class LoadClient {
@@ -29,11 +33,16 @@ class LoadClient {
   net::CallStatus Try(std::string_view method, const Message& request, Message* response = nullptr);
   // As Try(), but throws Violation unless the call succeeds.
   void Call(std::string_view method, const Message& request, Message* response = nullptr);
+  // As Call(), but repeats a call that fails within `patience`.
+  void Retry(std::string_view method, const Message& request, Duration patience);
   // Cancels the call after `time`.
   void Abandon(std::string_view method, const Message& request, Duration time);
   std::unique_ptr<net::CallStream> Open(std::string_view method, const Message& request);
   // Throws Violation unless the stream has another response.
   void Read(net::CallStream& stream, Message* response);
+
+  // Returns a client on the same connection that sends `token`, and no certificate.
+  LoadClient WithToken(const std::string& token) const;
 
   Process& process() const { return process_; }
   const std::string& address() const { return address_; }
@@ -54,6 +63,11 @@ Request* SetPrefix(std::string prefix, Request* request) {
   request->set_range_end(prefix);
   return request;
 }
+
+// A descending list cannot be streamed.
+etcdserverpb::RangeRequest ListRequest(const std::string& prefix, bool is_descending);
+etcdserverpb::TxnRequest WritingListRequest(const std::string& prefix);
+etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool with_previous);
 
 }  // namespace lockstep::sim
 

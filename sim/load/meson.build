@@ -1,4 +1,6 @@
 sim_cold_src += files(
+  'administration.cc',
+  'contests.cc',
   'exhaustion.cc',
   'load.cc',
   'load_client.cc',

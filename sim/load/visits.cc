@@ -8,6 +8,8 @@
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/health.pb.h"
+#include "net/proto/inspect.pb.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -113,9 +115,11 @@ class OneVisit {
     net::ClientOptions options;
     options.endpoints = {client_.address()};
     options.session_time_to_live = Seconds(kVisitTtlSeconds);
-    const auto library = *net::Client::Create(options, &client_.process(), client_.transport());
-    if (!library->Put(key_, "a").done() || !library->Put(key_, "b").done() ||
-        !library->Get(key_).done()) {
+    auto library = *net::Client::Create(options, &client_.process(), client_.transport());
+    const bool is_done = library->Put(key_, "a").done() && library->Put(key_, "b").done() &&
+                         library->Get(key_).done();
+    library.reset();  // this blocks, which a task must not do while it throws
+    if (!is_done) {
       throw Violation("progress", "in the saturated phase, a call of the client library failed");
     }
   }
@@ -147,6 +151,10 @@ class OneVisit {
     pb::AuthRoleAddRequest role;
     role.set_name(key_);
     client_.Call("Auth/RoleAdd", role);
+    pb::AuthRoleGrantPermissionRequest permission;
+    permission.set_name(key_);
+    SetPrefix(key_, permission.mutable_perm());
+    client_.Call("Auth/RoleGrantPermission", permission);
     pb::AuthUserGrantRoleRequest grant;
     grant.set_user(key_);
     grant.set_role(key_);
@@ -154,7 +162,13 @@ class OneVisit {
     pb::AuthenticateRequest login;
     login.set_name(key_);
     login.set_password(orderly_ ? key_ : "wrong");
-    client_.Try("Auth/Authenticate", login);
+    pb::AuthenticateResponse session;
+    const bool has_token = client_.Try("Auth/Authenticate", login, &session).ok();
+    LoadClient own = client_.WithToken(has_token ? session.token() : key_);
+    own.Try("KV/Range", ListRequest(key_, /*is_descending=*/false));
+    own.Try("KV/Txn", WritingListRequest(key_));  // beyond its permission
+    const auto watch = own.Open("Watch/Watch", PrefixWatchRequest(key_, /*with_previous=*/false));
+    watch->Read(own.process().Now() + Seconds(1));
     pb::AuthUserDeleteRequest delete_user;
     delete_user.set_name(key_);
     client_.Call("Auth/UserDelete", delete_user);
@@ -174,7 +188,35 @@ class OneVisit {
     }
   }
 
+  void Inspection() {
+    v1::UsageRequest usage;
+    usage.set_prefix("~");
+    client_.Abandon("/lockstep.v1.Inspect/GetUsage", usage, Patience());
+    client_.Abandon("/lockstep.v1.Inspect/GetActivity", v1::ActivityRequest(), Patience());
+    client_.Abandon("/lockstep.v1.Inspect/GetDiagnostics", v1::DiagnosticsRequest(), Patience());
+    client_.Abandon("Maintenance/Alarm", pb::AlarmRequest(), Patience());
+    grpc::health::v1::HealthCheckRequest health;
+    health.set_service(orderly_ ? "" : key_);
+    client_.Try("/grpc.health.v1.Health/Check", health);
+    client_.Abandon("/grpc.health.v1.Health/Watch", health, Milliseconds(10));
+  }
+
+  void Scans() {
+    pb::RangeRequest list = ListRequest("~", /*is_descending=*/false);
+    client_.Abandon("KV/RangeStream", list, Patience());
+    list.set_sort_target(pb::RangeRequest::VALUE);
+    list.set_serializable(true);
+    client_.Abandon("KV/Range", list, Patience());
+    pb::TxnRequest transaction = WritingListRequest("~");
+    transaction.add_compare()->set_key(key_);
+    *transaction.add_success()->mutable_request_range() = list;
+    client_.Abandon("KV/Txn", transaction, Patience());
+  }
+
  private:
+  // A guest leaves while the node works on its call.
+  Duration Patience() const { return orderly_ ? Seconds(1) : Microseconds(500); }
+
   void Send(std::unique_ptr<net::CallStream>& stream, const char* method,
             const LoadClient::Message& request) {
     if (stream == nullptr) {
@@ -222,8 +264,9 @@ class OneVisit {
 
 void Visit(Visitor& visitor, std::size_t kind, std::int64_t number, bool orderly) {
   static constexpr std::array<void (OneVisit::*)(), kVisitKinds> kKinds = {
-      &OneVisit::Watch,   &OneVisit::Lease,        &OneVisit::Lock, &OneVisit::Election,
-      &OneVisit::Session, &OneVisit::FailingCalls, &OneVisit::User, &OneVisit::Maintenance};
+      &OneVisit::Watch,      &OneVisit::Lease,        &OneVisit::Lock, &OneVisit::Election,
+      &OneVisit::Session,    &OneVisit::FailingCalls, &OneVisit::User, &OneVisit::Maintenance,
+      &OneVisit::Inspection, &OneVisit::Scans};
   OneVisit visit(visitor, number, orderly);
   (visit.*kKinds.at(kind))();
 }

@@ -19,11 +19,9 @@ struct Visitor {
   std::unique_ptr<net::CallStream> keep_alives = nullptr;
 };
 
-inline constexpr std::size_t kVisitKinds = 8;
+inline constexpr std::size_t kVisitKinds = 10;
 // The TTL of their leases and sessions.
 inline constexpr std::int64_t kVisitTtlSeconds = 5;
-// Visits write only keys with this prefix.
-inline constexpr char kVisitPrefix[] = "~visit/";
 
 // `number` must be unique in the run. A visit that is not `orderly` leaves it to the node to clean up. The caller must
 // then destroy the visitor.

@@ -58,6 +58,7 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   }
   if (settings.memory_bytes != 0) {
     thresholds.streamed_range_bytes = ReplicaConfigOf(settings, NodeId{1}).exclusive_read_bytes;
+    thresholds.cached_tokens_max = 2;  // a cache that is still filling looks like a leak
   }
   if (settings.tiny_thresholds == 0) {
     return limits;
@@ -213,6 +214,10 @@ std::string NodeServices::HeldResources() const {
       {"bytes of responses", counts.response_bytes},
       {"bytes for small responses", driver_.memory().used(MemoryAccount::kSmallResponses)},
       {"bytes for large responses", driver_.memory().used(MemoryAccount::kLargeResponses)},
+      {"bytes for large values", driver_.memory().used(MemoryAccount::kLargeValues)},
+      {"bytes for requests", driver_.memory().used(MemoryAccount::kRequests)},
+      {"bytes for connections", driver_.memory().used(MemoryAccount::kConnections)},
+      {"claim on memory", driver_.memory().has_claim() ? 1 : 0},
       {"bytes for events", driver_.memory().used(MemoryAccount::kEvents)},
       {"requests of the replica", driver_.replica().pending_requests()},
       {"watches", static_cast<std::uint64_t>(watches_)},

@@ -163,6 +163,8 @@ struct Settings {
   std::int64_t bulk_keys = 0;
   std::int64_t filling_key_bytes = 0;
   std::int64_t absence_us = 0;
+  std::int64_t repeats_faults = 0;  // 0 or 1
+  std::int64_t contests = 0;        // 1: with greedy clients; 2: with paused clients
 
   std::int64_t buggify = 0;  // a bit for each BuggifyPoint
 

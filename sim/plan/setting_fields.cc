@@ -258,6 +258,14 @@ const std::vector<SettingField>& SettingFields() {
        "After the rounds, a follower is down for this long, and must then catch up while writes "
        "continue.",
        &Settings::absence_us, 0, kHour},
+      {"repeats_faults",
+       "1: each round also repeats the plan's faults under load, changes the members, and "
+       "transfers leadership.",
+       &Settings::repeats_faults, 0, 1},
+      {"contests",
+       "After the rounds, clients compete in each kind of request. 1: with greedy clients; 2: with "
+       "paused clients. Needs memory_bytes.",
+       &Settings::contests, 0, 2},
       {"attempt_timeout_us", "The client's timeout for one attempt.", &Settings::attempt_timeout_us,
        1, kHour},
       {"patience_us", "The client's timeout for an operation with all its retries.",

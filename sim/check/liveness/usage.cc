@@ -48,6 +48,7 @@ class CounterChecker : public Checker {
     if (steps_left_-- == 0) {
       steps_left_ = 16 + RecountLog(node);
       steps_left_ += RecountHistory(node);
+      steps_left_ += RecountSessions(node);
     }
   }
 
@@ -59,7 +60,7 @@ class CounterChecker : public Checker {
     }
   }
 
-  // These two return the number of items that they have visited.
+  // These return the number of items that they have visited.
   static std::uint64_t RecountLog(const SimNode& node) {
     const raft::Node& raft = RaftOf(node);
     const raft::Log& log = raft.log();
@@ -116,6 +117,17 @@ class CounterChecker : public Checker {
     }
     Compare(node, "bytes in its cache", history.cache().bytes(), cached_bytes);
     return versions;
+  }
+
+  static std::uint64_t RecountSessions(const SimNode& node) {
+    const kv::Machine& machine = node.replica().machine();
+    const auto sessions = machine.ListSessions();
+    std::uint64_t bytes = 0;
+    for (const kv::SessionInfo& session : sessions) {
+      bytes += session.reply_bytes;
+    }
+    Compare(node, "bytes of saved responses", machine.session_reply_bytes(), bytes);
+    return sessions.size();
   }
 
   std::uint64_t steps_left_ = 0;

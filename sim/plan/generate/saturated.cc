@@ -1,6 +1,7 @@
 // Plans with finite machines and a saturated phase. They have lockstepd's settings, on machines that are about a
 // hundredth of a real one's size, so that a few megabytes reach the limits.
 
+#include <array>
 #include <cstdint>
 
 #include "sim/base/pick.h"
@@ -37,6 +38,16 @@ void DrawRepetition(Random& random, Settings& settings) {
   settings.listers = random.Between(0, 1);
   settings.paused_watchers = settings.paused_listers = settings.paused_writers =
       random.Between(0, 2);
+  settings.auth = random.Between(0, 1);
+  settings.jwt = settings.auth * random.Between(0, 1);
+  settings.repeats_faults = Pick(random, {0, 1, 1});
+  settings.spills_log = Pick(random, {1, 1, 2});
+  if (settings.repeats_faults != 0) {
+    settings.visitors = 1;
+    settings.entries_retained = 5;
+    settings.checkpoint_entries = 20;
+    settings.disk_stall_timeout_us = 1'000'000;
+  }
 }
 
 void DrawOverload(Random& random, Settings& settings) {
@@ -48,6 +59,7 @@ void DrawOverload(Random& random, Settings& settings) {
   settings.paused_writers = Pick(random, {0, 30});
   settings.bulk_keys = Pick(random, {0, 0, 200});
   DrawSpeeds(random, 1 << 20, settings);
+  settings.contests = random.Between(1, 2);
 }
 
 void DrawAbsence(Random& random, Settings& settings) {
@@ -57,6 +69,21 @@ void DrawAbsence(Random& random, Settings& settings) {
   settings.spills_log = random.Between(1, 2);
   DrawSpeeds(random, 1 << 20, settings);
   settings.filling_key_bytes = Pick(random, {0, 500, 900});
+  settings.snapshot_bytes_per_second = Pick(random, {400'000, 400'000, 32 << 20});
+  settings.value_file_bytes_min = 4096;
+}
+
+// A restart would hide the leaks of its node, so most faults leave the process running.
+void DrawRepeatedFaults(Random& random, Draft& plan) {
+  using enum FaultKind;
+  constexpr std::array kKinds = {kIsolate, kPause, kClog, kDiskStall, kStateStall, kCrash};
+  plan.Add(kIsolate, 1'400'000, kCurrentLeader, 2'000'000);  // it loses entries and requests
+  if (random.Chance(1, 2)) {
+    return;
+  }
+  const FaultKind kind = kKinds.at(random.Below(kKinds.size()));
+  const std::uint64_t node = random.Chance(1, 2) ? kCurrentLeader : 1 + random.Below(plan.nodes());
+  plan.Add(kind, 1'500'000, node, 2'000'000);
 }
 
 }  // namespace
@@ -82,10 +109,14 @@ void DrawSaturated(Random random, Draft& plan) {
   const std::uint64_t kind = random.Below(5);
   (kind < 2 ? DrawRepetition : kind < 4 ? DrawOverload : DrawAbsence)(random, settings);
 
-  // The nodes enter the phase after restarts and changes of the leader.
-  for (const FaultKind fault : {FaultKind::kCrash, FaultKind::kIsolate}) {
-    const std::int64_t at_us = random.Between(1'000'000, 3'000'000);
-    plan.Add(fault, at_us, 1 + random.Below(plan.nodes()), 1'000'000);
+  if (settings.repeats_faults != 0) {
+    DrawRepeatedFaults(random, plan);
+  } else {
+    // The nodes enter the phase after restarts and changes of the leader.
+    for (const FaultKind fault : {FaultKind::kCrash, FaultKind::kIsolate}) {
+      const std::int64_t at_us = random.Between(1'000'000, 3'000'000);
+      plan.Add(fault, at_us, 1 + random.Below(plan.nodes()), 1'000'000);
+    }
   }
   for (int i = 0; i < 10; ++i) {
     plan.Add(ClientAction::kPut, random.Between(1, settings.fault_phase_us), random);
