@@ -25,6 +25,7 @@ class SaturationTest : public testing::Test, public NodeListener {
     for (std::uint64_t seed = 1; plan.settings.*setting == 0; ++seed) {
       plan = DrawPlan(seed);
     }
+    plan.settings.repeats_faults = 0;  // a fault could restart that node
     Trace trace;
     World world(plan, trace);
     on_request_ = [&] { bug(world); };
