@@ -313,7 +313,9 @@ void RpcPort::Tick() {
       continue;
     }
     // Lists and data may need the memory of the saturated phase's paused watchers.
-    if (is_stream && last_crowded_ < call->last_read && !call->caller().keeps_messages_at_port) {
+    // A RangeStream competes with lists instead.
+    if (is_stream && !call->method->first.ends_with("/RangeStream") &&
+        last_crowded_ < call->last_read && !call->caller().keeps_messages_at_port) {
       throw Violation(
           "watch-resumption",
           absl::StrCat("node ", machine().value, " reset an unread call of ", call->method->first,

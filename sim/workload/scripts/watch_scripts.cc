@@ -153,7 +153,7 @@ class WatchStream {
   bool IsOnHealthyMember() const {
     return user_.world.liveness.IsTarget(start_.member) &&
            !user_.node(start_.member).has_foreign_identity() &&
-           user_.world.judge.committed_membership().Find(start_.member) != nullptr;
+           user_.world.judge.committed_membership().Find(user_.node(start_.member).id()) != nullptr;
   }
 
   void Send(const pb::WatchRequest& request) {

@@ -262,10 +262,14 @@ bool User::MayHaveTooManySnapshots() const {
 }
 
 bool User::MayDelayDefragment() const {
+  const auto is_unhealthy_member = [this](const std::unique_ptr<SimNode>& each) {
+    return !world.liveness.IsTarget(each->number()) &&
+           world.judge.committed_membership().Find(each->id()) != nullptr;
+  };
   return HasAction(world.plan, ClientAction::kStalledClient) ||
          HasAction(world.plan, ClientAction::kEtcdSnapshot) ||
          HasAction(world.plan, ClientAction::kLargeRevision) ||
-         std::ranges::count(world.plan.faults, kForever, &Fault::lasts) > 0;
+         std::ranges::any_of(world.nodes, is_unhealthy_member);
 }
 
 bool User::HasTinyLimits() const {
