@@ -498,10 +498,13 @@ void Port::StartUploadTurns() {
   request_memory_.Resize(2 * (dependencies_.receiving_bytes + dependencies_.serving_bytes));
   const std::uint64_t allowed =
       request_memory_.bytes() + options_.memory->Available(MemoryAccount::kRequests);
-  uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 2, 1, options_.upload_budget_bytes));
+  // Turns begin well before requests are refused.
+  uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 8, 1, options_.upload_budget_bytes),
+                     options_.message_bytes_max);
   dependencies_.receiving_bytes_max =
       std::min(options_.receiving_bytes_max,
-               std::max<std::size_t>(allowed / 2, options_.upload_budget_bytes));
+               std::max<std::size_t>(
+                   {allowed / 2, options_.upload_budget_bytes, 4 * options_.message_bytes_max}));
   for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
     if (const auto found = connections_.find(id); found != connections_.end()) {
       found->second->awaits_upload = false;

@@ -11,7 +11,8 @@ bool UploadQueue::TryRead(std::uint64_t connection, std::size_t request_bytes,
   }
   // One connection with many requests leaves most of the budget to the others.
   waiting_.push_back(
-      {.connection = connection, .bytes = std::min(request_bytes, budget_bytes_ / 4)});
+      {.connection = connection,
+       .bytes = std::min(request_bytes, std::max(budget_bytes_ / 4, message_bytes_))});
   return false;
 }
 

@@ -22,7 +22,11 @@ class UploadQueue {
   static constexpr Duration kTurnTimeout = Milliseconds(250);
 
   explicit UploadQueue(std::size_t budget_bytes) : budget_bytes_(budget_bytes) {}
-  void SetBudget(std::size_t bytes) { budget_bytes_ = bytes; }
+  // A turn is long enough for a request of `message_bytes`, or the parts of all waiting requests would add up.
+  void SetBudget(std::size_t bytes, std::size_t message_bytes) {
+    budget_bytes_ = bytes;
+    message_bytes_ = message_bytes;
+  }
 
   // Returns whether `connection`, whose incomplete large requests have a size of `request_bytes`, may be read while the
   // server holds `held_bytes` of requests. If not, it is queued, and must not be read until StartTurns() returns it.
@@ -51,6 +55,7 @@ class UploadQueue {
   };
 
   std::size_t budget_bytes_;
+  std::size_t message_bytes_ = 0;
   std::deque<Turn> waiting_;
   std::map<std::uint64_t, Turn> active_;  // by connection
 };
