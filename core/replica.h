@@ -34,6 +34,7 @@
 namespace lockstep {
 
 struct StateMachineType;
+class MemoryLedger;
 
 namespace kv {
 class Machine;
@@ -70,7 +71,7 @@ struct ReplicaConfig {
   std::uint64_t backlog_bytes_max = 64 << 20;
   // Size limit of the keys and values in the response to a read.
   std::uint64_t read_bytes_max = kv::kReplyBytesMax;
-  // Memory budget of all large reads in flight (core/replica/read_budget.h).
+  // Memory budget of all large reads in flight (core/memory/queue.h).
   std::uint64_t large_reads_bytes_max = 128 << 20;
   // How fast state.db is verified in the background. 0: never.
   std::uint64_t scrub_bytes_per_second = 1 << 20;
@@ -95,12 +96,15 @@ struct ReplicaConfig {
 
   // Reads that take more memory than this run one at a time. 0: no limit.
   std::uint64_t exclusive_read_bytes = 0;
-  // Such a read is refused if it and the index together take more memory than this. 0: no limit.
+  // Without memory_bytes_max, a read is refused if it and the index together take about this much. 0: no limit.
   std::uint64_t read_and_index_bytes_max = 0;
 
   // Once in each interval, history is compacted to this number of revisions. 0: no limit.
   std::uint64_t history_revisions = 0;
   Duration history_revisions_interval = Seconds(60);
+
+  // The memory of the whole node (core/memory/ledger.h). The limits above are caps within it. 0: no limit.
+  std::uint64_t memory_bytes_max = 0;
 };
 
 using raft::Event;
@@ -152,6 +156,8 @@ struct Effects {
   StepWork work;
   // Why this program cannot apply the next entry. The node is to stop; its files are intact.
   std::optional<std::string> cannot_apply;
+  // Only with raft::Config::spills_log. Each SpillRead needs a SpillLoaded().
+  std::vector<raft::SpillJob> spill_jobs = {};
 };
 
 struct PeerStatus {
@@ -211,6 +217,7 @@ struct Status {
   std::uint64_t loaded_values = 0;  // since the start
   // It has a leader, and is late in applying entries (core/replica/lag_tracker.h).
   bool is_lagging = false;
+  std::uint64_t spilled_bytes = 0;  // of the entries on disk that only followers need
 };
 
 class Replica {
@@ -270,13 +277,16 @@ class Replica {
   // Answers Effects::parts_wanted. `part` was read of the view with the number that was asked for.
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now);
 
+  // Delivers the result of a raft::SpillRead.
+  void SpillLoaded(raft::SpilledChunk chunk, Instant now);
+
   // Answers Effects::values_wanted.
   void ValuesRead(const ValuesLoaded& loaded, Instant now);
 
   // Answers Effects::maintenance.
   void Maintained(Instant now);
 
-  // The client has the response to a read with Reply::is_counted, or has left. To be told soon while
+  // The client has a response with Reply::is_counted, or has left. To be told soon while
   // awaits_taken_responses(), and otherwise before the next large read.
   void ResponseTaken(RequestId id);
   bool awaits_taken_responses() const;
@@ -313,6 +323,8 @@ class Replica {
 
   // The applied state; see kv::Machine::is_applying(). Valid until the next input.
   const kv::Machine& machine() const;
+  // The driver accounts for its own memory here too. Valid as long as the replica, even if that moves.
+  MemoryLedger& memory() const;
   // The consensus state, for invariants and oracles. Valid until the next input.
   const raft::Node& node() const;
 

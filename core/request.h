@@ -42,6 +42,8 @@ struct Request {
   std::uint64_t client = 0;
   // Replaces `deadline`, if it is later, once a read has started.
   Instant running_deadline = {};
+  // The driver encodes the whole response to this write at once, which takes several copies of it.
+  bool is_buffered = false;
 };
 
 // Where a request spends its time.

@@ -6,7 +6,7 @@ subdir('history')
 # for among ours first.
 sim_src = []
 sim_cold_src = []
-foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'program', 'drills', 'faults',
+foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'load', 'program', 'drills', 'faults',
     'world', 'explore']
   subdir(layer)
 endforeach

@@ -44,6 +44,9 @@ class Disk {
   virtual absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) = 0;
   virtual absl::Status CloseView() = 0;
 
+  // See SpillStore::Do().
+  virtual absl::StatusOr<raft::SpilledChunk> Spill(const raft::SpillJob& job) = 0;
+
   // The values of these rows, which ascend; empty for a row that is not there.
   virtual absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                         std::size_t loader) = 0;

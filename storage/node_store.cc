@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/raft/membership.h"
+#include "storage/log/spill_store.h"
 #include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
@@ -178,6 +179,11 @@ absl::StatusOr<NodeStore> NodeStore::Open(NodeFiles files, const FirstStart& fir
   }
   LOCKSTEP_RETURN_IF_ERROR(files.log.StartWriting());
   LOCKSTEP_RETURN_IF_ERROR(files.state.StartWriting());
+  const std::string spill = files.state.path() + kSpillSuffix;
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_spill, HasContent(spill, files.state.vfs()));
+  if (has_spill) {
+    LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(spill, files.state.vfs()));
+  }
   files.stored.received = files.state.received();
   return NodeStore(std::move(files));
 }

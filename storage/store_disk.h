@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "storage/disk.h"
+#include "storage/log/spill_store.h"
 #include "storage/node_store.h"
 
 namespace lockstep::storage {
@@ -17,7 +18,8 @@ class StoreDisk : public Disk {
  public:
   // `store` must outlive this. A checkpoint with `value_file_bytes_min` of values writes them to a file of their own.
   explicit StoreDisk(NodeStore* store, std::uint64_t value_file_bytes_min = kValueFileBytesMin)
-      : store_(*store) {
+      : store_(*store),
+        spill_(store->state().path(), store->state().vfs(), 16 * value_file_bytes_min) {
     store_.state().UseValueFiles(value_file_bytes_min);
   }
 
@@ -28,6 +30,9 @@ class StoreDisk : public Disk {
   absl::Status ForgetParts() final;  // deletes the chunks received so far
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) final;
   absl::Status CloseView() final;  // ends the read transaction of ReadPart()
+  absl::StatusOr<raft::SpilledChunk> Spill(const raft::SpillJob& job) final {
+    return spill_.Do(job);
+  }
   // `rows` are IDs of versions of keys. `loader` is the index of the calling thread among those that load values.
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader) final;
@@ -48,6 +53,7 @@ class StoreDisk : public Disk {
   StateStore& StateToWrite();
 
   NodeStore& store_;
+  SpillStore spill_;
   std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these four are for WithState()
   std::atomic<std::uint64_t> pending_bytes_ = 0;
   std::atomic<std::uint64_t> value_file_bytes_ = 0;

@@ -76,6 +76,13 @@ struct Config {
   Duration snapshot_kept = Milliseconds(60'000);
   std::uint64_t snapshot_log_bytes_max = 512 << 20;
   std::uint64_t snapshot_log_growth_max = std::uint64_t{1} << 40;
+
+  // Whether the owner carries out SpillJobs. The limits above then apply only to memory: beyond them, a leader keeps
+  // the entries that a follower needs on disk.
+  bool spills_log = false;
+  // A leader spills this much more than the size of its data, unless a snapshot is in flight. With 0, it spills nothing
+  // for a silent follower.
+  std::uint64_t spill_bytes_max = 1 << 30;
 };
 
 // While no more than this has passed on one clock, less than `span` has passed in true time and on

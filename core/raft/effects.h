@@ -43,6 +43,7 @@ struct NodeEffects {
   // The leader's report that this log lacks acknowledged entries. The node must not continue with these files.
   std::optional<std::string> forgotten;
   std::vector<Event> events;
+  std::vector<SpillJob> spill_jobs;
   Instant deadline = Instant::Never();
 };
 

@@ -20,6 +20,23 @@ bool HoldsOnlyNoOps(const Log& log, Index to) {
   return true;
 }
 
+// A follower needs the log after the snapshot until it has caught up, and a silent one only to resume its transfer.
+bool NeedsLogOfView(const Node& node, const SnapshotSender& view, NodeId peer, Index to) {
+  const Progress& progress = *node.progress(peer);
+  return progress.match_index() < to &&
+         (node.IsLive(peer) || progress.state() == Progress::State::kSnapshot ||
+          progress.match_index() >= view.keeps_log_after() ||
+          (view.position() && progress.received().last_included == *view.position()));
+}
+
+// Returns the index after which the follower may need entries. The log of a follower that has acknowledged nothing to
+// this leader may end anywhere before the probe.
+Index NeedsAfter(const Node& node, const Progress& progress) {
+  const bool may_match =
+      progress.state() == Progress::State::kProbe && progress.next_index() > node.sendable_after();
+  return std::max(progress.match_index(), may_match ? node.sendable_after() : Index());
+}
+
 }  // namespace
 
 LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSender& view) {
@@ -33,7 +50,7 @@ LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSend
       }
       if (progress.state() == Progress::State::kSnapshot) {
         sends_snapshot = true;
-      } else {
+      } else if (node.spilled().empty() || progress.match_index() >= node.log().base().index) {
         replicated = std::min(replicated, progress.match_index());
       }
     }
@@ -57,23 +74,13 @@ LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSend
   if (defers_compaction_) {
     to = replicated;
   }
-  bool closes_view = false;
-  if (view.is_open() && view.keeps_log_after() < to) {
-    // A follower needs that log until it has caught up, and a silent one only to resume its transfer.
-    const auto needs_log = [&](const auto& each) {
-      const Progress& progress = each.second;
-      return progress.match_index() < to &&
-             (node.IsLive(each.first) || progress.state() == Progress::State::kSnapshot ||
-              progress.match_index() >= view.keeps_log_after() ||
-              (view.position() && progress.received().last_included == *view.position()));
-    };
-    keeps_for_snapshot &= is_leader && std::ranges::any_of(node.peers(), needs_log);
-    if (keeps_for_snapshot) {
-      to = view.keeps_log_after();
-      defers_compaction_ = true;
-    } else {
-      closes_view = true;
-    }
+  const Index base = node.log().base().index;
+  if (view.is_open() && view.keeps_log_after() >= base && view.keeps_log_after() < to &&
+      keeps_for_snapshot && is_leader && std::ranges::any_of(node.peers(), [&](const auto& each) {
+        return NeedsLogOfView(node, view, each.first, to);
+      })) {
+    to = view.keeps_log_after();
+    defers_compaction_ = true;
   }
   // Only the log shows that a cluster whose members agreed on their first configuration is still new.
   const MembershipAt& committed = node.committed_membership();
@@ -82,7 +89,36 @@ LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSend
       HoldsOnlyNoOps(node.log(), to)) {
     to = {};
   }
-  return {to, closes_view};
+  to = std::max(to, base);
+  const Index spill_after = is_leader && node.config().spills_log ? SpillAfter(node, view, to) : to;
+  defers_compaction_ = defers_compaction_ || spill_after < to;
+  transfer_bytes_ = spill_after < to ? transfer_bytes_ : 0;
+  // A follower that has installed the snapshot needs only the entries that it lacks.
+  return {to, spill_after, view.is_open() && view.keeps_log_after() < spill_after};
+}
+
+Index LogRetention::SpillAfter(const Node& node, const SnapshotSender& view, Index to) {
+  const std::uint64_t bytes_max = node.config().spill_bytes_max;
+  Index spill_after = to;
+  for (const auto& [peer, progress] : node.peers()) {
+    Index after = NeedsAfter(node, progress);
+    const bool is_receiver =
+        view.is_open() && view.IsSentTo(peer) && after <= view.keeps_log_after();
+    if (is_receiver && after < node.sendable_after()) {
+      after = view.keeps_log_after();
+    }
+    if (after >= to || after < node.sendable_after() || node.IsOutdated(peer)) {
+      continue;
+    }
+    const std::uint64_t bytes = node.spilled().BytesAfter(after);
+    transfer_bytes_ = std::max(transfer_bytes_, is_receiver ? bytes : 0);
+    if ((is_receiver || node.IsLive(peer) || bytes_max != 0 || transfer_bytes_ != 0) &&
+        bytes <= bytes_max + data_bytes_ + transfer_bytes_ &&
+        bytes + node.log().bytes() <= spill_disk_bytes_) {
+      spill_after = std::min(spill_after, after);
+    }
+  }
+  return spill_after;
 }
 
 }  // namespace lockstep::raft

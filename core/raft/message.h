@@ -262,6 +262,27 @@ struct PartWanted {
   std::uint64_t bytes_max = 0;  // about; at least one row
 };
 
+// A leader spills entries to disk when they leave its log while a follower still needs them. They are stored in chunks
+// with consecutive numbers, and need not survive the process. The jobs must be carried out in order.
+struct SpillWrite {
+  std::uint64_t chunk = 0;
+  LogPosition base;  // the position before the entries
+  std::vector<Entry> entries;
+};
+struct SpillRead {
+  std::uint64_t chunk = 0;
+};
+struct SpillDrop {
+  std::uint64_t before = 0;  // the first chunk that stays
+};
+using SpillJob = std::variant<SpillWrite, SpillRead, SpillDrop>;
+
+// The result of a SpillRead. It has no entries if the chunk is lost.
+struct SpilledChunk {
+  std::uint64_t chunk = 0;
+  std::vector<Entry> entries;
+};
+
 // What log.db-entries holds.
 struct DurableState {
   HardState hard_state;

@@ -655,7 +655,7 @@ void Node::Handle(NodeId from, const AppendEntriesReply& reply, Term) {
   if (reply.success) {
     if (reply.match <= log_.last_index()) {
       progress.Acknowledged(reply.match, leader->round, config_, now_);
-      if (progress.awaits_snapshot() && progress.match_index() >= log_.base().index) {
+      if (progress.awaits_snapshot() && progress.match_index() >= sendable_after()) {
         progress.Lost();  // what had counted as lost was only late: entries do
       }
       if (reply.awaits_commit) {
@@ -669,7 +669,9 @@ void Node::Handle(NodeId from, const AppendEntriesReply& reply, Term) {
             Refused{.reason = Refused::Reason::kForgotten,
                     .incarnation = leader->first_heard.at(from)});
   } else {
-    progress.Refused(reply.match, log_.LastNotAbove(reply.hint).index);
+    const LogPosition agreed = log_.LastNotAbove(reply.hint);
+    const bool is_spilled = agreed == log_.base() && !spilled_.empty();
+    progress.Refused(reply.match, (is_spilled ? spilled_.LastNotAbove(reply.hint) : agreed).index);
   }
   ConfirmReads();
 }
@@ -751,15 +753,20 @@ void Node::Replicate(NodeId peer, Progress& progress) {
   }
   while (progress.MaySend(config_)) {
     const Index previous = progress.next_index().Previous();
-    const std::optional<Term> previous_term = log_.TermAt(previous);
+    const bool is_spilled = previous < log_.base().index && previous >= sendable_after();
+    const Log* const source = is_spilled ? spilled_.FindAfter(previous) : &log_;
+    if (source == nullptr) {
+      return;  // until SpillLoaded()
+    }
+    const std::optional<Term> previous_term = source->TermAt(previous);
     if (!previous_term) {
       progress.NeedsSnapshot(now_);
       return;
     }
     std::vector<Entry> entries;
     if (previous < log_.last_index()) {
-      entries = log_.Slice(progress.next_index(), config_.append_entries_max,
-                           progress.AppendBytesMax(config_));
+      entries = source->Slice(progress.next_index(), config_.append_entries_max,
+                              progress.AppendBytesMax(config_));
       if (Buggify(BuggifyPoint::kOneEntry)) {
         entries.resize(1);
       }
@@ -776,7 +783,7 @@ void Node::Replicate(NodeId peer, Progress& progress) {
                           .entries = std::move(entries),
                           .leader_commit = commit_index_,
                           .round = leader.round,
-                          .previous_time = TimeAt(log_, previous)});
+                          .previous_time = TimeAt(*source, previous)});
     progress.Sent(last, bytes, now_);
   }
 }

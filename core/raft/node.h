@@ -37,6 +37,7 @@
 #include "core/raft/role_state.h"
 #include "core/raft/snapshot_receiver.h"
 #include "core/raft/snapshot_sender.h"
+#include "core/raft/spilled_log.h"
 #include "core/raft/state_sink.h"
 #include "core/raft/transfer_policy.h"
 #include "core/random.h"
@@ -156,6 +157,13 @@ class Node {
   // REQUIRES: index <= appliable_index().
   void CheckpointCovers(Index index, bool save_space = false);
 
+  // Spilled entries may take `disk_bytes`. A snapshot would have about `data_bytes`.
+  void SetSpillSpace(std::uint64_t disk_bytes, std::uint64_t data_bytes) {
+    retention_.SetSpillSpace(disk_bytes, data_bytes);
+  }
+  // Delivers the result of a SpillRead.
+  void SpillLoaded(SpilledChunk chunk, Instant now);
+
   // Reports whether this node can store more data. SpacePolicy decides what follows.
   void SetShortage(Shortage shortage, Instant now);
 
@@ -202,6 +210,11 @@ class Node {
   const ReceivedParts& received() const { return receiver_.received(); }
   // Parts that were handed out to be stored.
   std::size_t parts_storing() const { return receiver_.storing(); }
+  const SpilledLog& spilled() const { return spilled_; }
+  // A follower that has the entries up to this one needs no snapshot.
+  Index sendable_after() const { return (spilled_.empty() ? log_.base() : spilled_.base()).index; }
+  // What counts against Config::uncommitted_bytes_max. REQUIRES: this node leads.
+  std::uint64_t uncommitted_bytes() const { return std::get<Leader>(role_).uncommitted_bytes; }
   // How many bytes the log may hold while it is kept for a follower that is sent a snapshot.
   std::uint64_t log_bytes_max() const {
     return config_.snapshot_log_bytes_max +
@@ -340,6 +353,7 @@ class Node {
   void ReadSnapshots();
   void CloseView();
   void CompactLog();
+  void ReadSpilled();
   void AnswerPart(LogPosition last_included, std::uint64_t offset, std::uint64_t next);
   void ForgetReceived();
 
@@ -395,6 +409,7 @@ class Node {
 
   SnapshotReceiver receiver_;
   LogRetention retention_;
+  SpilledLog spilled_;  // ends at the base of log_
   SnapshotSender sender_;
 
   std::optional<Duration> commit_time_;

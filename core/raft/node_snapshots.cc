@@ -19,7 +19,7 @@ void Node::CheckpointCovers(Index index, bool save_space) {
 }
 
 void Node::CompactLog() {
-  const auto [to, closes_view] = retention_.Decide(*this, sender_);
+  const auto [to, spill_after, closes_view] = retention_.Decide(*this, sender_);
   if (closes_view) {
     if (const auto* leader = std::get_if<Leader>(&role_)) {
       for (const auto& [peer, progress] : leader->peers) {
@@ -30,12 +30,36 @@ void Node::CompactLog() {
     }
     CloseView();
   }
+  spilled_.DropUpTo(spill_after, effects_.spill_jobs);
   if (to <= log_.base().index) {
     return;
   }
+  spilled_.Append(log_, std::max(spill_after, log_.base().index), to, config_.append_bytes_max,
+                  effects_.spill_jobs);
   log_.CompactTo(to);
   writer_.CompactTo(log_.base());
   Emit(Event::Kind::kCompactedLog, {}, log_.base().index);
+}
+
+void Node::ReadSpilled() {
+  if (spilled_.empty()) {
+    return;
+  }
+  std::vector<Index> positions;
+  for (const auto& [peer, progress] : peers()) {
+    if (now_ < progress.last_contact() + config_.election_timeout &&
+        progress.state() != Progress::State::kSnapshot &&
+        progress.next_index() > sendable_after()) {
+      positions.push_back(progress.next_index().Previous());
+    }
+  }
+  spilled_.ReadAhead(positions, effects_.spill_jobs);
+}
+
+void Node::SpillLoaded(SpilledChunk chunk, Instant now) {
+  TimeIs(now);
+  spilled_.Loaded(std::move(chunk), effects_.spill_jobs);
+  CompactLog();
 }
 
 void Node::CloseView() {
@@ -56,6 +80,7 @@ void Node::ReadSnapshots() {
     CompactLog();
   }
   if (leader != nullptr) {
+    ReadSpilled();
     sender_.RequestChunks(*this, retention_.covered(), leader->peers, effects_.parts_wanted);
   }
 }

@@ -30,7 +30,7 @@ void SnapshotSender::RequestChunks(const Node& node, Index covered,
     }
     const std::uint64_t offset = is_open() && position() ? progress.OffsetIn(*position()) : 0;
     // Before a snapshot starts over: the follower may have caught up with the log meanwhile.
-    if (offset == 0 && progress.match_index() >= node.log().base().index) {
+    if (offset == 0 && progress.match_index() >= node.sendable_after()) {
       progress.Lost();
       continue;
     }

@@ -38,11 +38,15 @@ class SnapshotSender {
   void Close() { view_.reset(); }
   void Rejected(NodeId peer, LogPosition snapshot);
 
-  // The next five functions require is_open().
+  // The next six functions require is_open().
 
   // Whether each follower that was sent this snapshot has left the cluster, has rejected it, or has caught up with it and
   // with `covered`. After a rejection, only live followers count: its retries must not keep an outdated snapshot open.
   bool IsDelivered(const Node& node, Index covered) const;
+  // Whether the follower is a receiver that has not rejected the snapshot.
+  bool IsSentTo(NodeId peer) const {
+    return view_->receivers.contains(peer) && !view_->rejected_by.contains(peer);
+  }
   // The snapshot's last included entry, known once a chunk has been read.
   const std::optional<LogPosition>& position() const { return view_->position; }
   // The entries after this index must stay in the log.

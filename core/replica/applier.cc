@@ -14,7 +14,7 @@ constexpr std::uint64_t kPrefetchedBytes = 8 << 20;
 }  // namespace
 
 bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
-                    std::vector<kv::AuditRecord>* audit) {
+                    std::vector<kv::AuditRecord>* audit, std::uint64_t result_bytes_max) {
   last_slice_ = node.now();
   if (work_.has_value()) {
     work_->Resume(slice_.left());
@@ -22,7 +22,8 @@ bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests
     const raft::Entry& entry = node.log().At(machine.applied_index().Next());
     work_.emplace(loads_, machine.store().history(), Revision(),
                   kv::Work::Limits{.slice = slice_.left(), .load_bytes = load_bytes_});
-    task_ = machine.Apply(entry, requests.HasWaiterUpTo(entry.index), audit, *work_);
+    task_ =
+        machine.Apply(entry, requests.HasWaiterUpTo(entry.index), audit, *work_, result_bytes_max);
   }
   if (work_->is_loading()) {
     Prefetch(node.log(), machine, requests);

@@ -25,7 +25,7 @@ class Applier {
   // Starts or resumes the machine's next entry. Returns true if the entry is complete; TakeResult() must follow.
   // REQUIRES: the entry is committed and durable here; slice().left() > 0; !is_loading().
   bool Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
-             std::vector<kv::AuditRecord>* audit);
+             std::vector<kv::AuditRecord>* audit, std::uint64_t result_bytes_max);
   std::optional<kv::CommandResult> TakeResult();
   // Cancels the entry in progress. Call it before the machine is replaced.
   void Abandon();

@@ -56,23 +56,35 @@ std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short
   }
   CollectDelta(machine);
   last_id_ = last_id_.Next();
-  in_flight_ =
-      InFlight{last_id_, machine.applied_index(), bytes_, machine.store().history().delta_id()};
+  in_flight_ = InFlight{last_id_, machine.applied_index(), bytes_,
+                        machine.store().history().delta_id(), copied_bytes_};
   requested_ = false;
   Checkpoint checkpoint{.id = last_id_, .deltas = std::move(deltas_)};
   ResetCounters();
   return checkpoint;
 }
 
+void Checkpoints::Keep(kv::Delta delta) {
+  // With the allocations, a value's slot in the cache, and the copies that joining the deltas makes.
+  constexpr std::uint64_t kItemBytes = 96;
+  row_bytes_ += kItemBytes * (delta.values.size() + delta.removed.size() / 2);
+  for (const auto* rows : {&delta.added, &delta.changed}) {
+    for (const kv::Row& row : *rows) {
+      row_bytes_ += kItemBytes + row.content.size();
+    }
+  }
+  deltas_.push_back(std::move(delta));
+}
+
 void Checkpoints::CollectDelta(kv::Machine& machine) {
-  deltas_.push_back(machine.TakeDelta());
+  Keep(machine.TakeDelta());
   taken_entries_ = entries_;
   taken_bytes_ = bytes_;
 }
 
 void Checkpoints::TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max) {
   if (machine.store().history().untaken_rows() >= rows_max) {
-    deltas_.push_back(machine.TakeKeyRows());
+    Keep(machine.TakeKeyRows());
   }
 }
 
@@ -80,9 +92,11 @@ void Checkpoints::ResetCounters() {
   entries_ = 0;
   bytes_ = 0;
   removed_bytes_ = 0;
+  copied_bytes_ = 0;
   stagger_entries_ = 0;
   stagger_bytes_ = 0;
   deltas_.clear();
+  row_bytes_ = 0;
   taken_entries_ = 0;
   taken_bytes_ = 0;
 }

@@ -27,6 +27,15 @@ class Checkpoints {
 
   // Counts an entry that added `bytes`, and during which compaction removed `removed_bytes`.
   void EntryApplied(std::size_t bytes, std::uint64_t removed_bytes = 0);
+  // Counts bytes of that entry that are in no log entry. copied_bytes() is their total until they are stored.
+  void AddCopied(std::uint64_t bytes) { copied_bytes_ += bytes; }
+  std::uint64_t copied_bytes() const {
+    return copied_bytes_ + (in_flight_ ? in_flight_->copied_bytes : 0);
+  }
+
+  // The memory of the rows collected for the next checkpoint. For small values, it far exceeds the size of their entries.
+  std::uint64_t row_bytes() const { return row_bytes_; }
+  bool is_in_flight() const { return in_flight_.has_value(); }
 
   void SetDiskSpace(const DiskSpace& space) {
     free_bytes_ = space.free_bytes + space.state_free_bytes;
@@ -35,8 +44,8 @@ class Checkpoints {
   // Makes a checkpoint due as soon as any applied entry is not stored.
   void Request() { requested_ = true; }
 
-  // Returns a checkpoint of `machine` if one is due and can start. One is always due if the disk `is_short` of space,
-  // since deletes free nothing until then. Otherwise collects changes in batches, to avoid one long pause later.
+  // Returns a checkpoint of `machine` if one is due and can start. One is always due if disk space or memory `is_short`,
+  // since nothing is freed until then. Otherwise collects changes in batches, to avoid one long pause later.
   std::optional<Checkpoint> Begin(kv::Machine& machine, bool is_short);
   // Collects the changed key rows if there are at least `rows_max`, even in the middle of an entry.
   void TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max);
@@ -71,9 +80,11 @@ class Checkpoints {
     Index index;
     std::uint64_t bytes = 0;  // applied since the previous checkpoint
     std::uint64_t row = 0;    // stored_row() once this checkpoint is durable
+    std::uint64_t copied_bytes = 0;
   };
 
   void CollectDelta(kv::Machine& machine);
+  void Keep(kv::Delta delta);
   void ResetCounters();
 
   std::uint64_t entries_max_;
@@ -87,12 +98,14 @@ class Checkpoints {
   std::uint64_t entries_ = 0;
   std::uint64_t bytes_ = 0;
   std::uint64_t removed_bytes_ = 0;
+  std::uint64_t copied_bytes_ = 0;
   // The first checkpoint is due earlier by these amounts.
   std::uint64_t stagger_entries_;
   std::uint64_t stagger_bytes_;
   bool requested_ = false;
   // The changes collected for the next checkpoint, and the values of entries_ and bytes_ that they cover.
   std::vector<kv::Delta> deltas_;
+  std::uint64_t row_bytes_ = 0;
   std::uint64_t taken_entries_ = 0;
   std::uint64_t taken_bytes_ = 0;
   std::uint64_t free_bytes_ = std::numeric_limits<std::uint64_t>::max();  // on the disk

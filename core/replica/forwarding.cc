@@ -85,7 +85,6 @@ void Forwarding::UpdateSeenTerm(const raft::Node& node) {
                                                                                  : Term();
   if (std::exchange(seen_term_, term) != term) {
     seen_.clear();
-    seen_in_order_.clear();
     TakeHeld();  // their senders have given up
   }
 }
@@ -177,14 +176,19 @@ bool Forwarding::RecordIfNew(NodeId from, const raft::Forward& command, Term ter
   if (seen_term_ != term) {
     return false;
   }
-  const std::pair key(from, command.number);
-  if (!seen_.insert(key).second) {
-    return false;
+  std::pair key(from, command.number);
+  if (const auto next = seen_.upper_bound(key); next != seen_.begin()) {
+    const auto& [first, run] = *std::prev(next);
+    if (first.first == from && command.number <= run.last) {
+      return false;
+    }
+    key = first.first == from && command.number == run.last + 1 ? first : key;
   }
-  seen_in_order_.push_back(key);
-  if (seen_in_order_.size() > kSeenMax) {
-    seen_.erase(seen_in_order_.front());
-    seen_in_order_.pop_front();
+  seen_[key] = {command.number, ++seen_count_};
+  if (seen_.size() > kSeenMax) {
+    std::erase_if(seen_, [this](const auto& each) {
+      return each.second.updated + kSeenMax / 2 < seen_count_;
+    });
   }
   return true;
 }

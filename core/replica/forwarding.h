@@ -112,9 +112,13 @@ class Forwarding {
   Term sent_term_;
   NodeId unreachable_leader_;
 
-  // The (sender, number) of the commands received in seen_term_, for deduplication.
-  std::set<std::pair<NodeId, std::uint64_t>> seen_;
-  std::deque<std::pair<NodeId, std::uint64_t>> seen_in_order_;
+  // The commands received in seen_term_, for deduplication: runs of consecutive numbers, by sender and first number.
+  struct SeenRun {
+    std::uint64_t last = 0;
+    std::uint64_t updated = 0;  // seen_count_ at that time
+  };
+  std::map<std::pair<NodeId, std::uint64_t>, SeenRun> seen_;
+  std::uint64_t seen_count_ = 0;
   std::deque<Received> held_;
   std::uint64_t held_bytes_ = 0;
   struct Share {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/memory/ledger.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
@@ -41,13 +42,18 @@ class Replica::Impl {
   Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
        Random random)
       : config_(config),
+        // Reads and the index may take half of a ledger. A message is a value and its predecessor, both encoded.
+        memory_(config.memory_bytes_max != 0 ? config.memory_bytes_max
+                                             : 2 * config.read_and_index_bytes_max,
+                4 * config.limits.request_bytes_max),
         node_(std::move(node)),
         machine_(std::move(machine)),
         reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
         applier_(config.slice_units, config.load_bytes, &loads_),
-        reads_(config.read_bytes_max, config.read_and_index_bytes_max,
+        reads_(config.read_bytes_max,
                {config.slice_units, config.load_bytes, config.large_read_bytes},
-               {config.large_reads_bytes_max, config.large_read_bytes, config.exclusive_read_bytes},
+               {&memory_, config.large_reads_bytes_max, config.large_read_bytes,
+                config.exclusive_read_bytes},
                &loads_),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
@@ -56,7 +62,7 @@ class Replica::Impl {
         forwarding_(random.Next()),
         commit_notice_(config.commit_notice_delay),
         watches_(config.watch_progress_interval, config.watch_limits,
-                 {config.slice_units, config.load_bytes}, &loads_),
+                 {config.slice_units, config.load_bytes}, &loads_, &memory_),
         replay_(replay) {
     ConfigureMachine();
     // No request or heartbeat waits during startup, so apply as many slices as possible.
@@ -189,6 +195,11 @@ class Replica::Impl {
     ProcessAfterInput();
   }
 
+  void SpillLoaded(raft::SpilledChunk chunk, Instant now) {
+    node_.SpillLoaded(std::move(chunk), now);
+    ProcessAfterInput();
+  }
+
   void ValuesRead(const ValuesLoaded& loaded, Instant now) {
     node_.TimeIs(now);
     if (const std::optional<RequestId> read = loads_.Loaded(loaded)) {
@@ -230,6 +241,11 @@ class Replica::Impl {
                std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
                " that memory-bytes-max allows it");
     }
+    // Spilled entries take at most half of the free space, less the reserve.
+    const std::uint64_t unused = space.free_bytes / 2 + node_.spilled().bytes() / 2;
+    const kv::History& history = machine_.store().history();
+    node_.SetSpillSpace(unused - std::min(unused, config_.disk_reserve_bytes),
+                        history.live_bytes() + history.past_bytes());
     using Shortage = raft::Shortage;
     node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
                       : reserve_.is_short()    ? Shortage::kQuota
@@ -272,6 +288,7 @@ class Replica::Impl {
 
   std::size_t pending_requests() const { return requests_.size(); }
   const kv::Machine& machine() const { return machine_; }
+  MemoryLedger& memory() { return memory_; }
   const raft::Node& node() const { return node_; }
 
  private:
@@ -296,7 +313,6 @@ class Replica::Impl {
 
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;
-    // reserved_bytes() is the index's memory, bytes(), plus the memory that deleting all keys would take.
     return machine_.store().history().reserved_bytes() +
            kLeaseBytes * machine_.store().leases().size();
   }
@@ -311,7 +327,28 @@ class Replica::Impl {
     return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
   }
 
-  bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
+  void CountMemory();
+  std::uint64_t CacheBytesMax() const;
+  // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
+  std::uint64_t CopiedBytesMax() const {
+    return config_.memory_bytes_max == 0
+               ? kv::kUnlimited
+               : std::max(config_.memory_bytes_max / 32, config_.limits.request_bytes_max);
+  }
+
+  // As the rows for the next checkpoint grow, it first becomes due, then writes wait, and then applying does.
+  bool RowsExceed(std::uint64_t part_of_memory) const {
+    return config_.memory_bytes_max != 0 &&
+           checkpoints_.row_bytes() > config_.memory_bytes_max / part_of_memory;
+  }
+  bool AwaitsCheckpoint() const {
+    return (checkpoints_.copied_bytes() > CopiedBytesMax() || RowsExceed(16)) &&
+           !machine_.is_applying() && machine_.CanBeStored();
+  }
+  bool HasBacklog() const {
+    return checkpoints_.backlog_bytes() > config_.backlog_bytes_max ||
+           (RowsExceed(24) && checkpoints_.is_in_flight());
+  }
   bool HoldsWrites() const { return HasBacklog() || is_paced_; }  // at the limit, or near it
 
   // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
@@ -320,8 +357,11 @@ class Replica::Impl {
       return {};
     }
     const std::uint64_t backlog = checkpoints_.backlog_bytes();
-    return backlog / 2 > config_.backlog_bytes_max ? Instant::Never()
-                                                   : pacer_.AcknowledgesAt(backlog);
+    const bool must_apply_first =
+        is_applying() && (memory_.IsBorrowing(MemoryAccount::kRaft) || AwaitsCheckpoint());
+    return backlog / 2 > config_.backlog_bytes_max || must_apply_first
+               ? Instant::Never()
+               : pacer_.AcknowledgesAt(backlog);
   }
   // Returns when the pacer releases a held write or acknowledgement.
   Instant PacerDeadline() const {
@@ -432,6 +472,9 @@ class Replica::Impl {
   }
 
   ReplicaConfig config_;
+  MemoryLedger memory_;
+  MemoryHold data_memory_{memory_.meter(MemoryAccount::kData)};
+  MemoryHold raft_memory_{memory_.meter(MemoryAccount::kRaft)};
   raft::Node node_;
   kv::Machine machine_;
   DiskReserve reserve_;
@@ -460,8 +503,9 @@ class Replica::Impl {
   LagTracker lag_;
   HeldCommands held_;
   std::optional<Index>
-      log_full_at_;                // the commit index when a command exceeded uncommitted_bytes_max
-  bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
+      log_full_at_;  // the commit index when a command exceeded uncommitted_bytes_max
+  bool awaits_applied_log_ = false;  // that command instead needs all earlier entries applied
+  bool is_forwards_turn_ = false;    // the last proposed command was of this node's own client
   // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();

@@ -27,8 +27,8 @@ void Replica::Impl::ProcessAfterInput() {
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   ResumeConfirmed();
   commit_notice_.SendIfDue(node_);
-  if (std::optional<Checkpoint> checkpoint =
-          checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
+  if (std::optional<Checkpoint> checkpoint = checkpoints_.Begin(
+          machine_, reserve_.disk_is_short() || RowsExceed(64) || AwaitsCheckpoint())) {
     pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
     effects_.state_writes.emplace_back(*std::move(checkpoint));
   }
@@ -75,9 +75,13 @@ void Replica::Impl::ReleaseHeld() {
   }
   is_paced_ = node_.now() < pacer_.AdmitsAt(checkpoints_.backlog_bytes());
   // Own and forwarded commands take turns at a full log. Only transactions go on to wait for a checkpoint.
-  const bool has_new_space = log_full_at_ && (!IsLogFull() || node_.commit_index() > *log_full_at_);
+  const bool has_new_space =
+      log_full_at_ &&
+      (!IsLogFull() || (awaits_applied_log_ ? applied() == node_.log().last_index()
+                                            : node_.commit_index() > *log_full_at_));
   if (has_new_space) {
     log_full_at_.reset();
+    awaits_applied_log_ = false;
   }
   const bool releases_forwards = has_new_space || !BlocksWrites();
   if (releases_forwards && is_forwards_turn_) {
@@ -123,6 +127,12 @@ void Replica::Impl::TransferIfCheckpointStalls() {
 void Replica::Impl::ApplyCommitted() {
   Index expected = applied();
   const std::optional<Revision> awaited = is_applying() ? watches_.AwaitedRevision() : std::nullopt;
+  // The data may have grown since a response was reserved. It is dropped only if there is no memory at all.
+  const std::uint64_t result_bytes_max =
+      !is_applying()
+          ? 0
+          : reads_.ReservedForWrites() + memory_.Available(MemoryAccount::kLargeResponses) +
+                2 * config_.limits.request_bytes_max;
   while (applier_.slice().left() > 0 && MayApply(awaited) &&
          !Buggify(BuggifyPoint::kPauseApplying)) {
     const bool was_paused = machine_.is_applying();
@@ -138,7 +148,8 @@ void Replica::Impl::ApplyCommitted() {
       reads_.Preempt({}, requests_);  // {}: restarts only non-MVCC reads, such as lease lists
       before_entry_ = ApplyMarks::Of(machine_);
     }
-    if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr)) {
+    if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr,
+                        result_bytes_max)) {
       break;
     }
     FinishEntry(node_.log().At(applied()), applier_.TakeResult());
@@ -156,7 +167,8 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
   const bool outruns_watch =
       awaited && !machine_.is_applying() &&
       machine_.revision().value > awaited->value + config_.watch_limits.versions_at_once / 4;
-  return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch;
+  return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch &&
+         !AwaitsCheckpoint();
 }
 
 bool Replica::Impl::MayStartEntry(const raft::Entry& entry) {
@@ -203,6 +215,7 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
   checkpoints_.EntryApplied(
       entry.payload.size() + after.kept_value_bytes - before_entry_.kept_value_bytes,
       after.erased_bytes - before_entry_.erased_bytes);
+  checkpoints_.AddCopied(after.kept_value_bytes - before_entry_.kept_value_bytes);
   digests_.EntryApplied(entry, machine_);  // may record a hash of the data, to compare with peers
   requests_.EntryApplied(entry, std::move(result));
   if (entry.kind == raft::EntryKind::kMembership && !machine_.membership().membership.IsJoint()) {

@@ -40,15 +40,22 @@ bool NeedsNewEntries(const Request& request) {
                                read->consistency == Consistency::kLease;
 }
 
-// A cheap filter that returns false for nearly all transactions.
-bool MaySort(const kv::Transaction& transaction) {
-  const auto may_sort = [](const kv::Operation& operation) {
-    const auto* range = std::get_if<kv::Range>(&operation);
-    return range != nullptr ? range->target == kv::SortTarget::kValue
-                            : std::holds_alternative<kv::Nested>(operation);
+// Cheap filters that return false for nearly all transactions.
+template <class Operation>
+bool MayHave(const kv::Transaction& transaction, bool (*matches)(const Operation&)) {
+  const auto may_match = [matches](const kv::Operation& operation) {
+    const auto* one = std::get_if<Operation>(&operation);
+    return one != nullptr ? matches(*one) : std::holds_alternative<kv::Nested>(operation);
   };
-  return std::any_of(transaction.then.begin(), transaction.then.end(), may_sort) ||
-         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), may_sort);
+  return std::ranges::any_of(transaction.then, may_match) ||
+         std::ranges::any_of(transaction.otherwise, may_match);
+}
+bool MaySort(const kv::Transaction& transaction) {
+  return MayHave<kv::Range>(
+      transaction, [](const kv::Range& range) { return range.target == kv::SortTarget::kValue; });
+}
+bool MayKeepValues(const kv::Transaction& transaction) {
+  return MayHave<kv::Put>(transaction, [](const kv::Put& put) { return put.keeps_value; });
 }
 
 // Moves the command out of the body, which keeps its alternative. REQUIRES: the body is a command.
@@ -166,6 +173,12 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
     reads_.AwaitReadBarrier(WithCommand(std::move(request), std::move(command)), node_, requests_);
     return;
   }
+  if (config_.memory_bytes_max != 0 && request.client != 0 &&
+      std::holds_alternative<kv::Transact>(command) &&
+      !reads_.ReserveResponse(request, std::get<kv::Transact>(command), machine_, node_,
+                              requests_)) {
+    return;
+  }
   // Drop the fields that the cluster version does not support.
   if (auto* transact = std::get_if<kv::Transact>(&command);
       transact != nullptr && machine_.rules() < raft::kRulesWithCompressedValues) {
@@ -245,6 +258,24 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
                                           " bytes by value: use smaller ranges");
     refusal.is_response_too_large = true;
     return refusal;
+  }
+  if (transact != nullptr && MayKeepValues(transact->transaction)) {
+    // Every member must apply the entry, so its cost must be certain. Entries that are not applied may enlarge the values.
+    const kv::TransactionCost cost = kv::CostOf(machine_.store(), transact->transaction);
+    const std::uint64_t bytes_max =
+        std::max(cost.kept_bytes, cost.kept_values * config_.limits.request_bytes_max);
+    if (bytes_max > CopiedBytesMax() && applied() < node_.log().last_index() &&
+        !node_.is_transferring()) {
+      log_full_at_ = node_.commit_index();
+      awaits_applied_log_ = true;
+      return std::nullopt;
+    }
+    if (cost.kept_values > 1 && cost.kept_bytes > CopiedBytesMax()) {
+      return refuse(RefusalKind::kInvalid,
+                    "the puts with ignore_value would copy " + std::to_string(cost.kept_bytes) +
+                        " bytes, but memory-bytes-max allows " + std::to_string(CopiedBytesMax()) +
+                        ": use several transactions");
+    }
   }
   Bytes payload = kv::EncodeCommand(command, credentials);
   if (payload.size() > kv::kCommandBytesMax) {

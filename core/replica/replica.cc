@@ -54,6 +54,7 @@ Status StatusOf(const raft::Node& node, Instant now) {
   status.durable_index = node.durable_index();
   status.commit_index = node.commit_index();
   status.log_bytes = node.log().bytes();
+  status.spilled_bytes = node.spilled().bytes();
   status.commit_time = node.commit_time();
   status.membership = node.membership();
   status.strangers = node.claims().StrangersOfLate(now);
@@ -92,7 +93,7 @@ Effects Replica::Impl::TakeEffects() {
   forwarding_.PrependMessages(from_node.messages);
   lag_.Update(node_, applied());
   const bool has_more_work = CanApply() || reads_.HasWork(machine_);
-  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
+  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : CacheBytesMax());
   Effects effects = Take(effects_);
   const kv::Effort applying = applier_.slice().Renew();
   const kv::Effort reading = reads_.RenewSlices();
@@ -103,6 +104,8 @@ Effects Replica::Impl::TakeEffects() {
   effects.has_lost_value = loads_.has_lost_value();
   effects.cannot_apply = cannot_apply_;
   effects.replies = requests_.TakeReplies();
+  reads_.CountResponses(effects.replies);
+  CountMemory();
   effects.watch_answers = watches_.TakeResponses();
   if (!diverged_) {
     diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
@@ -115,6 +118,7 @@ Effects Replica::Impl::TakeEffects() {
   }
   effects.write = std::move(from_node.write);
   effects.messages = std::move(from_node.messages);
+  effects.spill_jobs = std::move(from_node.spill_jobs);
   effects.view_unused = from_node.view_unused;
   effects.parts_wanted = std::move(from_node.parts_wanted);
   effects.events.insert(effects.events.end(), std::make_move_iterator(from_node.events.begin()),
@@ -137,6 +141,32 @@ Effects Replica::Impl::TakeEffects() {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;
+}
+
+void Replica::Impl::CountMemory() {
+  constexpr std::uint64_t kWatchBytes = 1024;
+  constexpr std::uint64_t kEntryBytes = 128;
+  data_memory_.Resize(IndexBytes() + machine_.session_reply_bytes() +
+                      kWatchBytes * watches_.size());
+  const raft::Log& log = node_.log();
+  // The index has reserved the rows of a large delete.
+  raft_memory_.Resize(
+      log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
+      checkpoints_.copied_bytes() +
+      std::min(checkpoints_.row_bytes(), config_.memory_bytes_max / 16) + machine_.cache().bytes());
+}
+
+std::uint64_t Replica::Impl::CacheBytesMax() const {
+  const std::uint64_t limit = config_.memory_bytes_max;
+  if (limit == 0) {
+    return config_.cache_bytes;
+  }
+  if (checkpoints_.is_installing()) {
+    return 0;
+  }
+  // The cache may borrow half of what the data leaves unused.
+  const std::uint64_t unused = limit / 2 - std::min(limit / 2, data_memory_.bytes());
+  return std::min(config_.cache_bytes, limit / 16 + (memory_.is_short() ? 0 : unused / 2));
 }
 
 Status Replica::Impl::GetStatus(Instant now) const {
@@ -233,6 +263,9 @@ void Replica::SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPa
                                Instant now) {
   impl_->SnapshotPartRead(peer, view, std::move(part), now);
 }
+void Replica::SpillLoaded(raft::SpilledChunk chunk, Instant now) {
+  impl_->SpillLoaded(std::move(chunk), now);
+}
 void Replica::ValuesRead(const ValuesLoaded& loaded, Instant now) {
   impl_->ValuesRead(loaded, now);
 }
@@ -257,6 +290,7 @@ std::size_t Replica::pending_requests() const { return impl_->pending_requests()
 Sizes Replica::GetSizes() const { return impl_->GetSizes(); }
 
 const kv::Machine& Replica::machine() const { return impl_->machine(); }
+MemoryLedger& Replica::memory() const { return impl_->memory(); }
 const raft::Node& Replica::node() const { return impl_->node(); }
 
 }  // namespace lockstep

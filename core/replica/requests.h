@@ -53,6 +53,9 @@ struct AwaitsRead {
   bool was_preempted = false;       // it restarted, since an entry may have removed its data
   // If set, the read is only a barrier: this request resumes once the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
+  // `resumes` is a write, and first gets memory for the result of `read.transaction`.
+  bool reserves_result = false;
+  bool returns_range = true;
 };
 
 // A command is being forwarded to the leader, or is held before it is proposed.

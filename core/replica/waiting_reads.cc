@@ -12,6 +12,7 @@
 #include "absl/container/inlined_vector.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/payload.h"
+#include "core/kv/mvcc/needed_values.h"
 #include "core/kv/mvcc/selection.h"
 #include "core/kv/mvcc/task.h"
 
@@ -60,10 +61,17 @@ std::optional<Revision> OldestNeeded(const Read& read, const kv::Machine& machin
   return read.transaction ? OldestNeeded(*read.transaction, oldest) : oldest;
 }
 
-ReadBudget::Lane LaneOf(const AwaitsRead& awaited) {
+MemoryQueue::Lane LaneOf(const AwaitsRead& awaited) {
   const Read& read = awaited.read;
   return {.client = awaited.client,
-          .is_get = read.range ? read.range->keys.end.empty() : read.keys.size() == 1};
+          .is_get = read.range ? read.range->keys.end.empty()
+                               : read.keys.size() == 1 || !awaited.returns_range};
+}
+
+// Responses are encoded one at a time, so the program's overhead covers the copies of a moderate one.
+std::uint64_t MemoryOfResult(const Request& write, std::uint64_t bytes) {
+  constexpr std::uint64_t kModerateBytes = 2 << 20;
+  return write.is_buffered && bytes > kModerateBytes ? bytes + 3 * (bytes - kModerateBytes) : bytes;
 }
 
 Refusal ResponseTooLarge(std::string text) {
@@ -110,6 +118,14 @@ kv::Task<std::optional<kv::CommandError>> ExecuteRead(const Read& read, const kv
   co_return error;
 }
 
+kv::Task<std::optional<kv::CommandError>> ReserveResult(const Read& read,
+                                                        const kv::Machine& machine,
+                                                        kv::Work& work) {
+  const kv::TransactionView transaction(*read.transaction);
+  co_await machine.store().ReserveResult(transaction, work);
+  co_return std::nullopt;
+}
+
 }  // namespace
 
 // The task refers to the request, so it must not be resumed after the reply.
@@ -128,10 +144,9 @@ struct WaitingReads::Running {
   bool has_paused = false;         // at the end of a slice
 };
 
-WaitingReads::WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-                           const kv::Work::Limits& limits, ReadBudget budget, ValueLoads* loads)
+WaitingReads::WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits,
+                           MemoryQueue budget, ValueLoads* loads)
     : response_bytes_max_(response_bytes_max),
-      read_and_index_bytes_max_(read_and_index_bytes_max),
       limits_(limits),
       budget_(std::move(budget)),
       loads_(loads),
@@ -190,6 +205,59 @@ void WaitingReads::AwaitReadBarrier(Request request, raft::Node& node, Requests&
   if (!node.Read(id, node.now())) {
     LostLeader(id, node.leader(), requests);
   }
+}
+
+bool WaitingReads::ReserveResponse(Request& request, kv::Transact& command,
+                                   const kv::Machine& machine, raft::Node& node,
+                                   Requests& requests) {
+  const RequestId id = request.id;
+  const kv::Transaction& transaction = command.transaction;
+  const kv::TransactionCost cost = kv::CostOf(machine.store(), transaction);
+  if ((!cost.has_long_range && cost.result_bytes < limits_.large_bytes) ||
+      !writes_.insert(id).second) {
+    return true;
+  }
+  const MemoryQueue::Lane lane{.client = request.client, .is_get = !cost.returns_range};
+  const std::uint64_t memory = MemoryOfResult(request, cost.result_bytes);
+  if (!cost.has_long_range && budget_.WouldAdmit(lane, memory)) {
+    budget_.Reserve(id, lane, memory);
+    return true;
+  }
+  Read read{.keys = {}, .transaction = transaction};
+  request.body = std::move(command);
+  AwaitReadBarrier(std::move(request), node, requests);
+  if (AwaitsRead* const awaited = requests.FindRead(id)) {
+    awaited->read = std::move(read);
+    awaited->client = lane.client;
+    awaited->reserves_result = true;
+    awaited->returns_range = cost.returns_range;
+  }
+  return false;
+}
+
+void WaitingReads::CountResponses(std::vector<Reply>& replies) {
+  for (auto reply = replies.begin(); reply != replies.end() && !writes_.empty(); ++reply) {
+    if (writes_.erase(reply->id) == 0) {
+      continue;
+    }
+    const auto* const result =
+        std::get_if<kv::TransactionResult>(std::get_if<kv::CommandResult>(&reply->result));
+    const std::uint64_t bytes = result == nullptr ? 0 : kv::PayloadOf(*result);
+    reply->is_counted = bytes >= limits_.large_bytes && budget_.Holds(reply->id);
+    if (reply->is_counted) {  // the data may have grown since the reservation
+      budget_.Resize(reply->id, std::max(bytes, budget_.HeldBytes(reply->id)));
+    } else {
+      budget_.Release(reply->id);
+    }
+  }
+}
+
+std::uint64_t WaitingReads::ReservedForWrites() const {
+  std::uint64_t bytes = 0;
+  for (const RequestId id : writes_) {
+    bytes += budget_.HeldBytes(id);
+  }
+  return bytes;
 }
 
 std::vector<Request> WaitingReads::TakeResumed(Requests& requests) {
@@ -270,13 +338,16 @@ void WaitingReads::ServeReady(const kv::Machine& machine, ClusterTime now, Reque
     ready_.insert(ready_.begin(), between_entries_.begin(), between_entries_.end());
     between_entries_.clear();
   }
+  const std::function<bool(RequestId)> is_pending = [&requests](RequestId id) {
+    return requests.IsPending(id);
+  };
   std::size_t served = 0;  // of confirmed_
   while (short_slice_.left() > 0) {
     RequestId id;
     if (!ready_.empty()) {
       id = ready_.front();
       ready_.pop_front();
-    } else if (const std::optional<RequestId> admitted = budget_.Next(requests)) {
+    } else if (const std::optional<RequestId> admitted = budget_.Next(is_pending)) {
       id = *admitted;
     } else if (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index()) {
       if (served++ % kPrefetchedReads == 0) {
@@ -375,7 +446,7 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     budget_.Release(id);
     return;
   }
-  if (awaited->resumes != nullptr) {
+  if (awaited->resumes != nullptr && !awaited->reserves_result) {
     resumed_.push_back(id);
     return;
   }
@@ -388,7 +459,9 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
       between_entries_.push_back(id);
       return;
     }
-    if (const auto denial = machine.Authorize(awaited->credentials).Check(awaited->read)) {
+    if (const auto denial = awaited->reserves_result
+                                ? std::nullopt
+                                : machine.Authorize(awaited->credentials).Check(awaited->read)) {
       return Finish(id, kv::CommandResult(*denial), requests);
     }
     running = std::make_unique<Running>(loads_, machine, limits_, id);
@@ -401,11 +474,12 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
       running->result.auth.names.emplace_back(
           machine.Authorize(awaited->credentials).sender().name);
     }
-    running->task = ExecuteRead(awaited->read, machine, running->work, &running->result);
+    running->task = awaited->reserves_result
+                        ? ReserveResult(awaited->read, machine, running->work)
+                        : ExecuteRead(awaited->read, machine, running->work, &running->result);
   }
   running->result.now = now;
-  const bool is_admitted =
-      Admit(id, *awaited, *running, machine.store().history().bytes(), requests);
+  const bool is_admitted = Admit(id, *awaited, *running, requests);
   slice.Use(running->work.TakeEffort());
   if (is_admitted) {
     FinishOrQueue(id, *awaited, std::move(running), requests);
@@ -417,8 +491,28 @@ std::uint64_t WaitingReads::MemoryOf(const Read& read, const kv::Work& work) con
   return read.is_buffered && bytes >= limits_.large_bytes ? 2 * bytes : bytes;
 }
 
+bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const kv::Work& work,
+                           Requests& requests) {
+  const std::uint64_t memory = awaited.reserves_result
+                                   ? MemoryOfResult(*awaited.resumes, work.memory_bytes())
+                                   : MemoryOf(awaited.read, work);
+  if (memory < limits_.large_bytes) {
+    return true;
+  }
+  const std::uint64_t left = budget_.Attainable(LaneOf(awaited));
+  if (memory > std::max(left, budget_.HeldBytes(id))) {
+    Finish(id,
+           ResponseTooLarge("the request needs " + std::to_string(memory) +
+                            " bytes for what it returns or sorts, but memory-bytes-max leaves " +
+                            std::to_string(left) + ": read it in pages, in key order"),
+           requests);
+    return false;
+  }
+  return budget_.Admit(id, LaneOf(awaited), memory);
+}
+
 bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& running,
-                         std::uint64_t index_bytes, Requests& requests) {
+                         Requests& requests) {
   // Values that are only sorted are not in the response.
   const std::uint64_t bytes_max = std::max(response_bytes_max_, kv::kReplyBytesMax);
   kv::Work& work = running.work;
@@ -433,19 +527,7 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
              requests);
       return false;
     }
-    const std::uint64_t memory = MemoryOf(awaited.read, work);
-    const std::uint64_t left =
-        read_and_index_bytes_max_ - std::min(read_and_index_bytes_max_, index_bytes);
-    if (read_and_index_bytes_max_ != 0 && memory > left &&
-        budget_.IsExclusive(LaneOf(awaited), memory)) {
-      Finish(id,
-             ResponseTooLarge("the request needs " + std::to_string(memory) +
-                              " bytes for what it returns or sorts, but memory-bytes-max leaves " +
-                              std::to_string(left) + ": read it in pages, in key order"),
-             requests);
-      return false;
-    }
-    if (!budget_.Admit(id, LaneOf(awaited), memory)) {
+    if (!Reserve(id, awaited, work, requests)) {
       return false;
     }
     if (work.is_loading()) {
@@ -472,13 +554,15 @@ void WaitingReads::FinishOrQueue(RequestId id, const AwaitsRead& awaited,
     running_.emplace(id, std::move(running));
   } else if (const std::optional<kv::CommandError> error = running->task.Take()) {
     Finish(id, kv::CommandResult(*error), requests);
+  } else if (awaited.reserves_result) {
+    resumed_.push_back(id);
   } else if (const std::uint64_t bytes = running->work.bytes(); bytes > response_bytes_max_) {
     Finish(id,
            ResponseTooLarge("the response would have " + std::to_string(bytes) +
                             " bytes; the limit is " + std::to_string(response_bytes_max_)),
            requests);
-  } else if (budget_.Admit(id, LaneOf(awaited), MemoryOf(awaited.read, running->work))) {
-    budget_.Shrink(id, MemoryOf(awaited.read, running->work));
+  } else if (Reserve(id, awaited, running->work, requests)) {
+    budget_.Resize(id, MemoryOf(awaited.read, running->work));
     if (awaited.client != 0 && budget_.Holds(id)) {
       requests.Respond(id, std::move(running->result), /*is_counted=*/true);
     } else {

@@ -13,11 +13,12 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/memory/queue.h"
 #include "core/raft/node.h"
-#include "core/replica/read_budget.h"
 #include "core/replica/requests.h"
 #include "core/replica/value_loads.h"
 #include "core/request.h"
@@ -27,10 +28,9 @@ namespace lockstep {
 
 class WaitingReads {
  public:
-  // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` limits the memory of a
-  // very large read plus that of the key index; 0 means unlimited. `loads` must outlive this.
-  WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-               const kv::Work::Limits& limits, ReadBudget budget, ValueLoads* loads);
+  // A response has at most `response_bytes_max` of keys and values. `loads` must outlive this.
+  WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits, MemoryQueue budget,
+               ValueLoads* loads);
   WaitingReads(const WaitingReads&) = delete;
   WaitingReads& operator=(const WaitingReads&) = delete;
   ~WaitingReads();
@@ -44,6 +44,16 @@ class WaitingReads {
   void AwaitReadBarrier(Request request, raft::Node& node, Requests& requests);
   std::vector<Request> TakeResumed(Requests& requests);
   bool has_resumed() const { return !resumed_.empty(); }
+
+  // Reserves memory for the response to a write, before it is proposed: applying cannot wait for clients. Returns false
+  // if the write must wait. It then moves from both, and either refuses it or passes it to TakeResumed().
+  // `command` was taken from the body of `request`.
+  bool ReserveResponse(Request& request, kv::Transact& command, const kv::Machine& machine,
+                       raft::Node& node, Requests& requests);
+  // Passes those reservations on to the replies of their writes.
+  void CountResponses(std::vector<Reply>& replies);
+  // The memory of the writes that have no reply yet.
+  std::uint64_t ReservedForWrites() const;
 
   // Handles the ReadIndex results in the node's effects.
   void HandleReadIndexes(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);
@@ -71,11 +81,11 @@ class WaitingReads {
   // Records that some of the read's values were loaded. ServeReady() must follow.
   void ValuesRead(RequestId id, const Requests& requests);
   void ResponseTaken(RequestId id) { budget_.Release(id); }
-  const ReadBudget& budget() const { return budget_; }
+  const MemoryQueue& budget() const { return budget_; }
 
   std::size_t size() const {
     return confirmed_.size() + leaderless_.size() + resumed_.size() + running_.size() +
-           ready_.size() + between_entries_.size();
+           ready_.size() + between_entries_.size() + writes_.size();
   }
 
  private:
@@ -91,8 +101,8 @@ class WaitingReads {
              Slice& slice);
   // Reserves the memory that a paused read needs. Returns false if the read was refused, or must restart once memory is
   // available.
-  bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, std::uint64_t index_bytes,
-             Requests& requests);
+  bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, Requests& requests);
+  bool Reserve(RequestId id, const AwaitsRead& awaited, const kv::Work& work, Requests& requests);
   // The memory that a read takes until its client has the response.
   std::uint64_t MemoryOf(const Read& read, const kv::Work& work) const;
   // Responds if the read is complete, and otherwise queues it for its values or its next slice.
@@ -103,9 +113,8 @@ class WaitingReads {
   void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
   std::uint64_t response_bytes_max_;
-  std::uint64_t read_and_index_bytes_max_;
   kv::Work::Limits limits_;
-  ReadBudget budget_;
+  MemoryQueue budget_;
   ValueLoads* loads_;
   // Long reads have a slice of their own, so that they do not delay short ones.
   Slice short_slice_;
@@ -119,6 +128,7 @@ class WaitingReads {
   std::vector<RequestId> between_entries_;  // reads that wait for the current entry to finish
   std::vector<RequestId> leaderless_;
   std::vector<RequestId> resumed_;
+  std::set<RequestId> writes_;                 // that have a reservation, or have waited for one
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first
 };
 

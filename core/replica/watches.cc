@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <tuple>
 #include <utility>
 
 #include "core/kv/mvcc/versions.h"
@@ -97,6 +98,10 @@ std::uint64_t EventBytesOf(const Version& change, const Version* before) {
          (before == nullptr ? 0 : key_bytes + before->value_size());
 }
 
+std::uint64_t EventMemoryOf(const Version& change, const Version* before) {
+  return EventBytesOf(change, before) + kv::kKeyValueMemoryBytes * (before == nullptr ? 1 : 2);
+}
+
 }  // namespace
 
 // The events for one response of one watch.
@@ -105,6 +110,7 @@ struct Watches::EventBatch {
   std::vector<std::shared_ptr<const WatchEvent>> events;
   std::uint64_t payload = 0;
   bool lacks_values = false;
+  std::uint64_t memory = 0;
   bool falls_behind = false;  // the watch will read these events from the history
 };
 
@@ -121,16 +127,21 @@ struct Watches::Job {
   Instant now;
   FirstChanges firsts;
   Watch* watch = nullptr;
-  Revision next;               // the first revision that is left for the watch's next response
-  bool awaits_memory = false;  // for that revision
+  Revision next;              // the first revision that is left for the watch's next response
+  std::uint64_t payload = 0;  // of the events before it
+  std::uint64_t memory = 0;
+  MemoryHold hold;
+  bool awaits_memory = false;
 };
 
 Watches::Watches(Duration progress_interval, const WatchLimits& limits,
-                 const kv::Work::Limits& work_limits, ValueLoads* loads)
+                 const kv::Work::Limits& work_limits, ValueLoads* loads, MemoryLedger* ledger)
     : progress_interval_(progress_interval),
       limits_(limits),
       work_limits_(work_limits),
       loads_(loads),
+      ledger_(*ledger),
+      queue_(ledger, limits.large_bytes_max, /*large_bytes=*/0),
       synced_slice_(work_limits.slice),
       unsynced_slice_(work_limits.slice) {}
 
@@ -163,10 +174,9 @@ std::vector<WatchResponse> Watches::TakeResponses() {
 }
 
 bool Watches::has_starved_watch() const {
-  return std::ranges::any_of(awaiting_memory_, [this](std::uint64_t number) {
-    const Stream& stream = *watches_.at(number)->stream;
-    return stream.unread_bytes < limits_.unread_bytes_max &&
-           large_bytes_ - stream.large_bytes >= limits_.large_bytes_max;
+  return std::ranges::any_of(awaiting_memory_, [this](const auto& each) {
+    const Stream& stream = *watches_.at(each.second)->stream;
+    return !IsFull(stream) && stream.tickets.empty();
   });
 }
 
@@ -175,8 +185,12 @@ bool Watches::has_starved_watch() const {
 void Watches::Request(WatchStreamId id, const WatchRequest& request, const kv::Machine& machine,
                       Instant now) {
   Proceed(machine, now);  // pending events must precede the response
-  Stream& stream = streams_[id];
-  stream.id = id;
+  const auto [found, is_new] = streams_.try_emplace(id);
+  Stream& stream = found->second;
+  if (is_new) {
+    stream.id = id;
+    stream.memory = MemoryHold(ledger_.meter(MemoryAccount::kEvents));
+  }
   if (const auto* create = std::get_if<CreateWatch>(&request)) {
     Create(stream, *create, machine, now);
   } else if (const auto* cancel = std::get_if<CancelWatch>(&request)) {
@@ -228,7 +242,8 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   if (request.id != 0 && stream.watches.count(request.id) != 0) {
     return refuse(WatchRefused::Reason::kIdTaken);
   }
-  if (stream.watches.size() >= kWatchesOfStreamMax || watches_.size() >= limits_.watches_max) {
+  const std::uint64_t watches_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
+  if (stream.watches.size() >= kWatchesOfStreamMax || watches_.size() >= watches_max) {
     return refuse(WatchRefused::Reason::kTooMany);
   }
   auto watch = std::make_unique<Watch>();
@@ -297,9 +312,7 @@ void Watches::Erase(Watch& watch) {
     catch_up_.reset();
   }
   awaiting_values_.erase(watch.number);
-  if (watch.state == Watch::State::kUnsynced) {
-    std::erase(awaiting_memory_, watch.number);
-  }
+  ReleaseTicket(watch);
   watch.stream->watches.erase(watch.id);
   watches_.erase(watch.number);
 }
@@ -323,7 +336,13 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
   }
   Stream& stream = found->second;
   stream.unread_bytes -= std::min(bytes, stream.unread_bytes);
-  if (stream.unread_bytes < limits_.unread_bytes_max) {
+  // An event takes at most eight times its counted size.
+  stream.memory.Resize(std::min(stream.memory.bytes() - std::min(stream.memory.bytes(), bytes),
+                                8 * stream.unread_bytes));
+  if (stream.unread_bytes < (ledger_.has_limit() ? 1 : limits_.unread_bytes_max)) {
+    ReleaseTickets(stream);
+  }
+  if (!IsFull(stream)) {
     // Writes do not wait for a watch whose slow client has left it far behind.
     for (const std::uint64_t number : stream.waiting) {
       if (awaiting_values_.contains(number) &&
@@ -333,7 +352,6 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
     }
     unsynced_.insert(unsynced_.end(), stream.waiting.begin(), stream.waiting.end());
     stream.waiting.clear();
-    ReleaseLarge(stream);
   }
 }
 
@@ -346,15 +364,49 @@ void Watches::End(WatchStreamId id) {
   while (!found->second.watches.empty()) {
     Erase(*found->second.watches.begin()->second);
   }
-  ReleaseLarge(found->second);
+  ReleaseTickets(found->second);
   streams_.erase(found);
 }
 
-void Watches::ReleaseLarge(Stream& stream) {
-  if (stream.large_bytes != 0) {
-    large_bytes_ -= std::exchange(stream.large_bytes, 0);
-    unsynced_.insert(unsynced_.end(), awaiting_memory_.begin(), awaiting_memory_.end());
-    awaiting_memory_.clear();
+// ---- Memory
+
+std::uint64_t Watches::AvailableMemory() const {
+  const std::uint64_t used = ledger_.used(MemoryAccount::kEvents);
+  const std::uint64_t cap = ledger_.Attainable(MemoryAccount::kEvents) / 2;
+  return std::min(ledger_.Available(MemoryAccount::kEvents), cap - std::min(cap, used));
+}
+
+bool Watches::Reserve(Watch& watch, Job& job) {
+  if (job.payload <= limits_.large_bytes && job.memory <= AvailableMemory()) {
+    ReleaseTicket(watch);
+    job.hold = MemoryHold(ledger_.meter(MemoryAccount::kEvents), job.memory);
+    return true;
+  }
+  if (watch.ticket == RequestId()) {
+    watch.ticket = last_ticket_ = last_ticket_.Next();
+  }
+  return queue_.Admit(watch.ticket, {.client = watch.stream->id.value}, job.memory);
+}
+
+void Watches::ReleaseTicket(Watch& watch) {
+  awaiting_memory_.erase(watch.ticket);
+  queue_.Release(std::exchange(watch.ticket, {}));
+}
+
+void Watches::ReleaseTickets(Stream& stream) {
+  for (const RequestId ticket : std::exchange(stream.tickets, {})) {
+    queue_.Release(ticket);
+  }
+  AdmitWaiting();
+}
+
+void Watches::AdmitWaiting() {
+  while (queue_.has_waiting()) {
+    const auto ticket = queue_.Next([this](RequestId id) { return awaiting_memory_.contains(id); });
+    if (!ticket) {
+      return;
+    }
+    unsynced_.push_back(awaiting_memory_.extract(*ticket).mapped());
   }
 }
 
@@ -416,6 +468,7 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
     CancelDenied(machine);
   }
   if (keeps_history_) {
+    AdmitWaiting();
     CatchUp(machine, now);
   }
   if (const Revision compacted = machine.store().history().compacted();
@@ -461,6 +514,8 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
   std::map<std::uint64_t, EventBatch> batches;  // by watch number
   std::vector<std::uint64_t> matching;
   std::uint64_t pointer_bytes = 0;  // all watches share the events, but each has its own list
+  // Each stream encodes its own copy.
+  std::uint64_t available = AvailableMemory();
   for (const Version* change = history.ChangeFrom({synced_revision_.Next(), 0});
        change != nullptr && change->revision() <= work.revision();
        change = Versions::Next(change)) {
@@ -497,11 +552,12 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
       const Version* const before = PreviousOf(job.firsts.Of(*change), history, wants_previous);
       batch.lacks_values =
           batch.lacks_values || MissingBytesOf(*change, before) > 0 ||
+          EventMemoryOf(*change, before) > available ||
           (batch.payload > limits_.large_bytes && CompressedBytesOf(*change, before) > 0);
       batch.falls_behind =
           batch.falls_behind || batch.lacks_values ||
           (batch.payload > limits_.large_bytes && pointer_bytes > limits_.large_bytes_max) ||
-          watch->second->stream->unread_bytes >= limits_.unread_bytes_max;
+          IsFull(*watch->second->stream);
       if (!batch.falls_behind) {
         auto& event = wants_previous ? with_previous : plain;
         if (event == nullptr) {
@@ -509,6 +565,8 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
         }
         batch.events.push_back(event);
         pointer_bytes += sizeof(event);
+        available -= EventMemoryOf(*change, before);
+        batch.memory += EventMemoryOf(*change, before);
         batch.payload += EventBytesOf(*change, before);
       }
     }
@@ -527,7 +585,7 @@ void Watches::SendEvents(Watch& watch, EventBatch& batch, const Job& job) {
   if (batch.lacks_values) {
     awaiting_values_.insert(watch.number);
   }
-  if (batch.falls_behind || watch.stream->unread_bytes >= limits_.unread_bytes_max) {
+  if (batch.falls_behind || IsFull(*watch.stream)) {
     RemoveFromIndex(watch);
     MarkUnsynced(watch, batch.first);
     return;
@@ -535,6 +593,7 @@ void Watches::SendEvents(Watch& watch, EventBatch& batch, const Job& job) {
   watch.last_response_at = job.now;
   watch.next = job.work.revision().Next();  // a snapshot may cancel the rest of the fan-out
   watch.resume_revision = batch.events.back()->key_value.mod_revision.Next();
+  watch.stream->memory.Resize(watch.stream->memory.bytes() + batch.memory);
   Send(*watch.stream, WatchEvents{watch.id, job.work.revision(), std::move(batch.events)},
        batch.payload);
 }
@@ -560,10 +619,10 @@ void Watches::CatchUp(const kv::Machine& machine, Instant now) {
       return;
     }
     catch_up_->task.Take();
-    if (catch_up_->awaits_memory && large_bytes_ >= limits_.large_bytes_max) {
+    if (catch_up_->awaits_memory) {
       // Other clients block this watch, and must not block writes through it.
       awaiting_values_.erase(catch_up_->watch->number);
-      awaiting_memory_.push_back(catch_up_->watch->number);
+      awaiting_memory_.emplace(catch_up_->watch->ticket, catch_up_->watch->number);
     } else if (catch_up_->watch->state == Watch::State::kUnsynced) {
       unsynced_.push_back(catch_up_->watch->number);
     }
@@ -580,9 +639,10 @@ Watches::Watch* Watches::NextUnsynced() {
       continue;  // canceled since
     }
     Watch& watch = *found->second;
-    if (watch.stream->unread_bytes < limits_.unread_bytes_max) {
+    if (!IsFull(*watch.stream)) {
       return &watch;
     }
+    ReleaseTicket(watch);
     watch.stream->waiting.push_back(number);
   }
   return nullptr;
@@ -607,11 +667,14 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
   const Version* change = of_key                  ? next_of_key()
                           : watch.next < job.next ? history.ChangeFrom({watch.next, 0})
                                                   : nullptr;
-  std::uint64_t payload = 0;
-  std::size_t earlier_changes = 0;  // in revisions before `last`
-  std::uint64_t missing = 0;        // bytes to load for revision `last`
+  const std::uint64_t attainable = queue_.Attainable({});
+  const std::uint64_t payload_max =
+      ledger_.IsBorrowing(MemoryAccount::kEvents) ? ScarceBytesMax() : limits_.event_bytes_max;
+  std::pair<std::uint64_t, std::uint64_t> earlier_bytes;  // payload and memory
+  std::size_t earlier_changes = 0;                        // in revisions before `last`
+  std::uint64_t missing = 0;                              // bytes to load for revision `last`
   for (Revision last; change != nullptr && change->revision() <= job.work.revision();) {
-    const bool is_full = scanned >= limits_.versions_at_once || payload >= limits_.event_bytes_max;
+    const bool is_full = scanned >= limits_.versions_at_once || job.payload >= payload_max;
     if (is_full && change->revision() != last) {
       job.next = change->revision();
       break;
@@ -620,6 +683,7 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
     job.work.CountItem();
     if (std::exchange(last, change->revision()) != change->revision()) {
       earlier_changes = changes->size();
+      earlier_bytes = {job.payload, job.memory};
       missing = 0;
     }
     ++scanned;
@@ -628,11 +692,16 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
       const Version* const before =
           PreviousOf(job.firsts.Of(*change), history, watch.request.with_previous);
       changes->push_back(change);
-      payload += EventBytesOf(*change, before);
+      job.payload += EventBytesOf(*change, before);
+      job.memory += EventMemoryOf(*change, before);
       missing += MissingBytesOf(*change, before) + CompressedBytesOf(*change, before);
     }
-    job.awaits_memory = payload > limits_.large_bytes && large_bytes_ >= limits_.large_bytes_max;
-    if (missing > limits_.revision_bytes_max || job.awaits_memory) {
+    // Earlier revisions do not wait for the memory of a large one.
+    const bool would_wait = earlier_changes > 0 && job.payload > limits_.large_bytes &&
+                            watch.ticket == RequestId() &&
+                            !queue_.WouldAdmit({.client = watch.stream->id.value}, job.memory);
+    if (missing > limits_.revision_bytes_max || job.memory > attainable || would_wait) {
+      std::tie(job.payload, job.memory) = earlier_bytes;
       changes->resize(earlier_changes);
       job.next = last;
       break;
@@ -652,9 +721,13 @@ kv::Task<> Watches::CatchUp(Watch& watch, const kv::Machine& machine, Job& job) 
   }
   std::vector<const Version*> changes;
   co_await Collect(watch, history, job, &changes);
-  if (job.next == watch.next && job.next <= work.revision() && !job.awaits_memory) {
+  if (job.next == watch.next && job.next <= work.revision()) {
     CancelCompacted(watch, machine.revision(),
                     job.next.Next());  // too many values to load
+    co_return {};
+  }
+  job.awaits_memory = !Reserve(watch, job);
+  if (job.awaits_memory) {
     co_return {};
   }
   EventBatch batch;
@@ -677,14 +750,12 @@ kv::Task<> Watches::CatchUp(Watch& watch, const kv::Machine& machine, Job& job) 
     watch.resume_revision = batch.events.back()->key_value.mod_revision.Next();
     // Later revisions may have more events.
     const Revision sent_up_to = std::min(watch.next.Previous(), machine.revision());
-    if (batch.payload > limits_.large_bytes) {
-      const std::uint64_t share = limits_.large_bytes_max / 2 + 1;
-      const std::uint64_t counted = std::min(batch.payload, share - watch.stream->large_bytes);
-      watch.stream->large_bytes += counted;
-      large_bytes_ += counted;
-    }
+    watch.stream->memory.Resize(watch.stream->memory.bytes() + job.hold.bytes());
     Send(*watch.stream, WatchEvents{watch.id, sent_up_to, std::move(batch.events)}, batch.payload);
-    responses_.back().is_large = batch.payload > limits_.large_bytes;
+    if (watch.ticket != RequestId()) {
+      responses_.back().is_large = true;
+      watch.stream->tickets.push_back(std::exchange(watch.ticket, {}));
+    }
   }
   if (watch.next > machine.revision()) {
     AddToIndex(watch);
@@ -694,6 +765,7 @@ kv::Task<> Watches::CatchUp(Watch& watch, const kv::Machine& machine, Job& job) 
 
 void Watches::CancelCompacted(Watch& watch, Revision revision, Revision compacted) {
   watch.state = Watch::State::kCompacted;
+  ReleaseTicket(watch);
   awaiting_values_.erase(watch.number);
   Send(*watch.stream, WatchCanceled{watch.id, revision, compacted});
 }
@@ -725,7 +797,8 @@ std::optional<Revision> Watches::AwaitedRevision() const {
   std::optional<Revision> first;
   for (const std::uint64_t number : awaiting_values_) {
     const Watch& watch = *watches_.at(number);
-    if (watch.stream->unread_bytes < limits_.unread_bytes_max) {
+    // Other streams may have released memory since this one was full. Its watches still wait for its client.
+    if (!IsFull(*watch.stream) && watch.stream->waiting.empty()) {
       first = std::min(first.value_or(watch.next), watch.next);
     }
   }

@@ -22,6 +22,7 @@
 #include "core/kv/machine/machine.h"
 #include "core/kv/mvcc/range_index.h"
 #include "core/kv/mvcc/task.h"
+#include "core/memory/queue.h"
 #include "core/replica/value_loads.h"
 #include "core/types.h"
 #include "core/watch.h"
@@ -31,9 +32,9 @@ namespace lockstep {
 class Watches {
  public:
   // A watch with progress notifications gets one after `progress_interval` without an event, and within a second when
-  // compaction passes the revision that it would resume from. `loads` must outlive this.
+  // compaction passes the revision that it would resume from. `loads` and `ledger` must outlive this.
   Watches(Duration progress_interval, const WatchLimits& limits,
-          const kv::Work::Limits& work_limits, ValueLoads* loads);
+          const kv::Work::Limits& work_limits, ValueLoads* loads, MemoryLedger* ledger);
   Watches(const Watches&) = delete;
   Watches& operator=(const Watches&) = delete;
   ~Watches();
@@ -85,12 +86,14 @@ class Watches {
     Revision next;             // the first revision that is left to send
     Revision resume_revision;  // where the client would resume
     Instant last_response_at;
+    RequestId ticket;  // in queue_, for its next response; 0: none
   };
   struct Stream {
     WatchStreamId id;
     std::map<WatchId, Watch*> watches;
     WatchId next_id = 0;
-    std::uint64_t large_bytes = 0;        // its part of large_bytes_
+    MemoryHold memory;                    // of the unread events that have no ticket
+    std::vector<RequestId> tickets;       // of the others
     std::uint64_t progress_requests = 0;  // deferred until the fan-out ends
     std::uint64_t unread_bytes = 0;       // sent, but not yet delivered
     std::vector<std::uint64_t> waiting;   // unsynced watches that wait for capacity
@@ -104,7 +107,23 @@ class Watches {
   void Erase(Watch& watch);
   void SendProgressIfSynced(Stream& stream, Revision revision);
 
-  void ReleaseLarge(Stream& stream);
+  // While events take more than their minimum of memory, a stream may have only about this much. Paused clients then
+  // hold little more than their position.
+  std::uint64_t ScarceBytesMax() const { return limits_.event_bytes_max / 64 + 1; }
+  bool IsFull(const Stream& stream) const {
+    return stream.unread_bytes >= limits_.unread_bytes_max ||
+           (stream.memory.bytes() >= ScarceBytesMax() &&
+            ledger_.IsBorrowing(MemoryAccount::kEvents)) ||
+           (!stream.tickets.empty() && ledger_.has_limit());
+  }
+  // The memory that events may take without a ticket.
+  std::uint64_t AvailableMemory() const;
+  // Reserves the memory of the job's response. Returns false if the watch must wait for it.
+  bool Reserve(Watch& watch, Job& job);
+  void ReleaseTicket(Watch& watch);
+  void ReleaseTickets(Stream& stream);
+  // Resumes the watches that have got their memory.
+  void AdmitWaiting();
   void AddToIndex(Watch& watch);
   void RemoveFromIndex(Watch& watch);
   void MarkUnsynced(Watch& watch, Revision next);
@@ -132,14 +151,16 @@ class Watches {
   WatchLimits limits_;
   kv::Work::Limits work_limits_;
   ValueLoads* loads_;
+  MemoryLedger& ledger_;
+  MemoryQueue queue_;
   Slice synced_slice_;
   Slice unsynced_slice_;
   std::unique_ptr<Job> fan_out_;
   std::unique_ptr<Job> catch_up_;  // serves one unsynced watch
   std::vector<WatchStreamId> awaiting_progress_;
-  std::uint64_t large_bytes_ = 0;               // undelivered bytes of large responses
-  std::vector<std::uint64_t> awaiting_memory_;  // watches that wait for large_bytes_ to fall
-  std::set<std::uint64_t> awaiting_values_;     // by number
+  RequestId last_ticket_;
+  std::map<RequestId, std::uint64_t> awaiting_memory_;  // the watch of each queued ticket
+  std::set<std::uint64_t> awaiting_values_;             // by number
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number

@@ -1,6 +1,7 @@
 sim_src += files(
   'clock.cc',
   'coroutine.cc',
+  'heap.cc',
   'probes.cc',
   'process.cc',
   'scheduler.cc',

@@ -32,6 +32,7 @@ namespace lockstep::sim {
   PROBE(kSnapshotResumedAfterRestart, "snapshot resumed after a restart") \
   PROBE(kSnapshotSharedByFollowers, "view of a snapshot shared") \
   PROBE(kSnapshotReplaced, "snapshot replaced by a newer one") \
+  PROBE(kSpilledEntriesRead, "spilled entries read") \
   PROBE(kCheckpointStored, "checkpoint stored") \
   PROBE(kOlderTermEntryCommitted, "older term entry committed") \
   PROBE(kMessageLost, "message lost") \

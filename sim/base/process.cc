@@ -8,6 +8,7 @@
 #include "absl/strings/strip.h"
 #include "core/assert.h"
 #include "sim/base/coroutine.h"
+#include "sim/base/heap.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -128,11 +129,13 @@ void Process::Run(std::function<void()> function) {
   if (pauses_ > 0 || !deferred_.empty()) {
     deferred_.push_back(std::move(function));
   } else {
+    const HeapScope scope(heap);
     function();
   }
 }
 
 void Process::Post(Duration delay, std::function<void()> function) {
+  const HeapScope unmeasured(nullptr);
   scheduler_.Call(scheduler_.now() + delay,
                   [this, alive = alive_, function = std::move(function)]() mutable {
                     if (*alive) {
@@ -240,6 +243,7 @@ void Process::Wake(FiberId id) {
 }
 
 void Process::WakeAt(const Fiber& fiber, SimTime time) {
+  const HeapScope unmeasured(nullptr);
   if (time == SimTime::Never() || !alive()) {
     return;
   }

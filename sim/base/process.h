@@ -15,6 +15,7 @@
 #include "core/random.h"
 #include "net/environment.h"
 #include "sim/base/clock.h"
+#include "sim/base/heap.h"
 #include "sim/base/scheduler.h"
 
 namespace lockstep::sim {
@@ -49,6 +50,8 @@ class Process final : public net::Environment {
 
   // The offset of UnixTime() from the true time.
   Duration wall_clock_error;
+  // Gets the allocations of the code that the process runs. May be null.
+  Heap* heap = nullptr;
 
   // Starts a detached task, and runs it until it first waits. Rethrows the task's exception.
   void Start(std::function<void()> function);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "sim/base/heap.h"
 
 namespace lockstep::sim {
 namespace {
@@ -20,6 +21,7 @@ struct Later {
 
 void Scheduler::At(SimTime time, EventKind kind, std::uint16_t target, std::uint32_t life,
                    std::uint64_t payload) {
+  const HeapScope unmeasured(nullptr);
   heap_.push_back({.time = std::max(time, now_),
                    .sequence = next_sequence_,
                    .kind = kind,
@@ -31,6 +33,7 @@ void Scheduler::At(SimTime time, EventKind kind, std::uint16_t target, std::uint
 }
 
 void Scheduler::Call(SimTime time, std::function<void()> function) {
+  const HeapScope unmeasured(nullptr);
   if (free_callbacks_.empty()) {
     free_callbacks_.push_back(callbacks_.size());
     callbacks_.emplace_back();

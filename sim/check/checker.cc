@@ -21,7 +21,7 @@ class JudgeFeed : public Checker {
     if (node.clock().WhenCaughtUp(node.now()) > node.now()) {
       mutable_judge_.clocks().WasSetBack();
     }
-    mutable_judge_.clocks().IsNow(node.id(), node.clock().HasGainedMoreThan(bound),
+    mutable_judge_.clocks().IsNow(node.number(), node.clock().HasGainedMoreThan(bound),
                                   node.clock().HasLostMoreThan(bound));
   }
   void IdentityChanged(const SimNode& node) override {
@@ -30,22 +30,28 @@ class JudgeFeed : public Checker {
     }
   }
   void DataAltered(const SimNode& node) override {
-    mutable_judge_.Altered(node.id(), node.has_altered_data());
+    if (node.has_altered_data() || (HasReference(node) && judge_.HasSeenAlteredData())) {
+      mutable_judge_.Altered(node.id(), node.has_altered_data());
+    }
   }
 
   void Loaded(const SimNode& node, const StoredState& stored) override {
+    if (node.has_foreign_identity()) {
+      return;
+    }
+    if (judge_.is_restored()) {
+      return mutable_judge_.Started(node.id(), stored);  // its disk's faults were the old cluster's
+    }
     if (node.disk().may_have_lost_transactions()) {
       if (stored.log.base.index > stored.image.summary.applied_index) {
         return;  // it must refuse to start
       }
       mutable_judge_.MayHaveLostCheckpoints(node.id(), stored.image.summary);
     }
-    if (std::exchange(reverts_[node.id()], node.disk().reverts()) != node.disk().reverts()) {
+    if (std::exchange(reverts_[node.number()], node.disk().reverts()) != node.disk().reverts()) {
       mutable_judge_.Reverted(node.id(), stored);
     }
-    if (!node.has_foreign_identity()) {
-      mutable_judge_.Started(node.id(), stored, node.disk().forgot_by_lying());
-    }
+    mutable_judge_.Started(node.id(), stored, node.disk().forgot_by_lying());
   }
   void Started(const SimNode& node) override {
     if (!node.has_foreign_identity()) {
@@ -54,9 +60,10 @@ class JudgeFeed : public Checker {
   }
 
   void MessageDone(const SimNode& node, const raft::Message& message) override {
-    if (!node.has_foreign_identity()) {
-      mutable_judge_.Heard(node.id(), message.from, node.replica());
+    if (node.has_foreign_identity()) {
+      return;
     }
+    mutable_judge_.Heard(node.id(), message.from, node.replica());
     if (!IsAddressedTo(node, message) || message.term != RaftOf(node).current_term()) {
       return;
     }
@@ -138,13 +145,25 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddOutageCheckers();
   AddHealthCheckers();
   AddResourceCheckers();
+  AddUsageCheckers();
   AddProbes();
+}
+
+bool Checker::HasForeignEnd(const SimNode& node, const raft::Message& message) const {
+  if (!judge_.WasAnother()) {
+    return false;
+  }
+  // The sender's disk may have been replaced since.
+  const SimNode* const sender = FindNode(context_.nodes, message.from);
+  return node.has_foreign_identity() || sender == nullptr || sender->has_foreign_identity() ||
+         !sender->has_started() || sender->config().raft.incarnation != message.incarnation;
 }
 
 bool Checker::MustAccept(const SimNode& node, const raft::Message& message) const {
   return IsAddressedTo(node, message) && message.from != message.to && !RaftOf(node).expelled() &&
-         !judge_.WasAnother() && judge_.committed_membership().Find(message.to) != nullptr &&
-         !IsForeign(node, message) && !LacksOrigin(node, message);
+         !HasForeignEnd(node, message) &&
+         judge_.committed_membership().Find(message.to) != nullptr && !IsForeign(node, message) &&
+         !LacksOrigin(node, message);
 }
 
 const raft::Progress* Checker::SenderProgress(const SimNode& node,

@@ -37,10 +37,14 @@ class Checker : public NodeListener {
 
  protected:
   const Reference& reference() const { return judge_.reference(); }
+  // Whether reference() models the node's data.
+  static bool HasReference(const SimNode& node) { return !node.has_foreign_identity(); }
   // Whether the run's settings may let a slow checkpoint stall a follower's log.
   bool MayReachBacklog() const {
     return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;
   }
+  // Whether either end of the message is not the member whose ID it uses.
+  bool HasForeignEnd(const SimNode& node, const raft::Message& message) const;
   // Whether only its term could allow the node to ignore the message. This and all below require node.running().
   bool MustAccept(const SimNode& node, const raft::Message& message) const;
   // Returns the sender's progress if the node leads the message's term and must accept the message; else null.
@@ -92,6 +96,7 @@ class Checkers {
   void AddOutageCheckers();
   void AddHealthCheckers();
   void AddResourceCheckers();
+  void AddUsageCheckers();
   void AddProbes();
 
   const CheckContext context_;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "sim/base/heap.h"
 
 namespace lockstep::sim {
 namespace {
@@ -36,9 +37,10 @@ std::string_view StemOf(std::string_view path) {
 
 }  // namespace
 
-Disk::~Disk() { CORE_ASSERT(open_handles_ == 0); }
+Disk::~Disk() { CORE_ASSERT(handles_.empty()); }
 
 IoResult Disk::Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHandle>& handle) {
+  const HeapScope unmeasured(nullptr);
   if (!alive()) {
     last_error_ = IoResult::kIoError;
     return IoResult::kIoError;
@@ -77,6 +79,7 @@ IoResult Disk::Link(std::string_view name, std::shared_ptr<Inode> inode) {
 
 template <class Action>
 IoResult Disk::Perform(OperationKind kind, std::string_view name, const Action& action) {
+  const HeapScope unmeasured(nullptr);
   if (!alive()) {
     return IoResult::kIoError;
   }
@@ -180,13 +183,13 @@ void Disk::Crash(Random& random, CrashMode mode) {
 
 void Disk::StartProcess() {
   CORE_ASSERT(!power_cut_);
-  CORE_ASSERT(open_handles_ == 0);
+  CORE_ASSERT(handles_.empty());
   process_runs_ = true;
   errors_at_start_ = counters_.injected_errors;
 }
 
 void Disk::Wipe() {
-  CORE_ASSERT(open_handles_ == 0);
+  CORE_ASSERT(handles_.empty());
   tree_ = DirectoryTree();
   rotten_.clear();
   has_lied_ = false;
@@ -313,12 +316,13 @@ std::unique_ptr<Disk> Disk::Clone() const {
   clone->syncs_lie_ = syncs_lie_;
   clone->sector_bytes_ = sector_bytes_;
   clone->capacity_ = capacity_;
+  clone->size_ = size_;
   clone->user_ = user_;
   return clone;
 }
 
 void Disk::CopyFilesOf(const Disk& other) {
-  CORE_ASSERT(open_handles_ == 0);
+  CORE_ASSERT(handles_.empty());
   next_file_number_ = other.next_file_number_;
   has_lied_ = other.has_lied_;
   forgot_ = other.forgot_;
@@ -331,8 +335,9 @@ void Disk::CopyFilesOf(const Disk& other) {
 }
 
 void Disk::RevertTo(const Disk& earlier) {
+  const std::uint64_t reverts = reverts_;
   CopyFilesOf(earlier);
-  ++reverts_;
+  reverts_ = reverts + 1;
 }
 
 void Disk::Arm(DiskFault fault) {
@@ -400,20 +405,40 @@ IoResult Disk::Report(OperationKind kind, const Decision& decision, IoResult res
   return result;
 }
 
-void Disk::SetRoom(std::uint64_t bytes) {
-  capacity_ = bytes == kPlenty ? kPlenty : BytesInFiles() + bytes;
-}
+void Disk::SetRoom(std::uint64_t bytes) { capacity_ = std::min(size_, BytesInFiles() + bytes); }
 
 std::uint64_t Disk::room() const {
   return capacity_ == kPlenty ? kPlenty : capacity_ - std::min(capacity_, BytesInFiles());
 }
 
 std::uint64_t Disk::BytesInFiles() const {
-  std::uint64_t bytes = 0;
+  const HeapScope unmeasured(nullptr);
+  std::vector<const Inode*> files;
   for (const auto& [name, file] : tree_.Files()) {
+    files.push_back(file);
+  }
+  for (const FileHandle* handle : handles_) {
+    if (std::ranges::find(files, handle->file_.get()) == files.end()) {
+      files.push_back(handle->file_.get());
+    }
+  }
+  std::uint64_t bytes = 0;
+  for (const Inode* file : files) {
     bytes += file->image.bytes().size();
   }
   return bytes;
+}
+
+std::vector<std::string> Disk::ListDeletedOpenFiles() const {
+  std::vector<std::string> names;
+  const auto files = tree_.Files();
+  for (const FileHandle* handle : handles_) {
+    const auto is_same = [handle](const auto& each) { return each.second == handle->file_.get(); };
+    if (!handle->file_->is_directory && std::ranges::none_of(files, is_same)) {
+      names.push_back(handle->name());
+    }
+  }
+  return names;
 }
 
 std::shared_ptr<Inode> Disk::MakeInode() {
@@ -430,7 +455,7 @@ FileHandle::FileHandle(Disk& disk, std::string name, std::shared_ptr<Inode> file
       file_(std::move(file)),
       sharing_(file_->sharing.expired() ? std::make_shared<Sharing>() : file_->sharing.lock()) {
   file_->sharing = sharing_;
-  ++disk_.open_handles_;
+  disk_.handles_.push_back(this);
 }
 
 FileHandle::~FileHandle() {
@@ -439,7 +464,7 @@ FileHandle::~FileHandle() {
   if (holds_flock_) {
     file_->is_locked = false;
   }
-  --disk_.open_handles_;
+  std::erase(disk_.handles_, this);
 }
 
 IoResult FileHandle::Read(std::uint64_t offset, std::size_t size, char* to, std::size_t& read) {
@@ -468,13 +493,15 @@ IoResult FileHandle::Read(std::uint64_t offset, std::size_t size, char* to, std:
 }
 
 IoResult FileHandle::Write(std::uint64_t offset, std::string_view data) {
+  const HeapScope unmeasured(nullptr);
   if (!disk_.alive()) {
     return IoResult::kIoError;
   }
   Decision decision = disk_.Admit(OperationKind::kWrite, data.size());
   const std::uint64_t size = file_->image.bytes().size();
-  if (disk_.capacity_ != Disk::kPlenty && offset + data.size() > size + disk_.room() &&
-      decision.verdict == Verdict::kProceed) [[unlikely]] {
+  if (disk_.capacity_ != Disk::kPlenty && offset + data.size() > size &&
+      offset + data.size() > size + disk_.room() && decision.verdict == Verdict::kProceed)
+      [[unlikely]] {
     decision = {Verdict::kFail, IoResult::kFull};
     ++disk_.counters_.injected_errors;
   }
@@ -495,6 +522,7 @@ IoResult FileHandle::Write(std::uint64_t offset, std::string_view data) {
 }
 
 IoResult FileHandle::Truncate(std::uint64_t size) {
+  const HeapScope unmeasured(nullptr);
   if (!disk_.alive()) {
     return IoResult::kIoError;
   }
@@ -506,6 +534,7 @@ IoResult FileHandle::Truncate(std::uint64_t size) {
 }
 
 IoResult FileHandle::Flush(bool is_sync) {
+  const HeapScope unmeasured(nullptr);
   if (!disk_.alive()) {
     return IoResult::kIoError;
   }

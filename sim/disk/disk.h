@@ -73,6 +73,7 @@ class Disk {
   Disk(const Disk&) = delete;
   Disk& operator=(const Disk&) = delete;
 
+  std::uint64_t sector_bytes() const { return sector_bytes_; }
   void SetSectorBytes(std::uint64_t bytes) { sector_bytes_ = bytes; }
 
   // ---- For the process ----
@@ -145,6 +146,13 @@ class Disk {
   void SetRoom(std::uint64_t bytes);
   static constexpr std::uint64_t kPlenty = std::uint64_t{1} << 40;
   std::uint64_t room() const;
+  // Sets the size of the disk, which no SetRoom() enlarges.
+  void SetSize(std::uint64_t bytes) { capacity_ = size_ = bytes; }
+  // Includes the files that are deleted, but still open.
+  std::uint64_t BytesInFiles() const;
+  std::size_t open_files() const { return handles_.size(); }
+  // The last names of the files that are deleted, but still open.
+  std::vector<std::string> ListDeletedOpenFiles() const;
 
   // ---- What was done to it, so that an error can be told from a bug: it has a cause or not ----
 
@@ -268,7 +276,6 @@ class Disk {
 
   // REQUIRES: Exists(name).
   Inode& InodeAt(std::string_view name) const;
-  std::uint64_t BytesInFiles() const;
   std::shared_ptr<Inode> MakeInode();
   void Evict(Inode& file);
   void MarkRotten(std::string_view file);
@@ -287,11 +294,12 @@ class Disk {
   bool forgot_ = false;
   std::uint64_t reverts_ = 0;
   bool wal_corrupted_ = false;
-  std::uint64_t capacity_ = kPlenty;  // of all named files together; kPlenty: without a bound
+  std::uint64_t size_ = kPlenty;
+  std::uint64_t capacity_ = kPlenty;  // of all files together; kPlenty: without a bound
   IoResult last_error_ = IoResult::kOk;
   std::uint64_t errors_at_start_ = 0;  // Counters::injected_errors when this process started
   std::set<std::string, std::less<>> rotten_;  // databases with wrong bits, perhaps repaired since
-  std::size_t open_handles_ = 0;
+  std::vector<const FileHandle*> handles_;
 
   std::vector<DiskFault> faults_;
   OperationKinds cut_kinds_ = {};

@@ -337,6 +337,13 @@ Vfs::Vfs(Disk& disk, std::string name, Random random)
 
 Vfs::~Vfs() { sqlite3_vfs_unregister(&registration_); }
 
+std::string UnusedVfsName(std::string prefix) {
+  while (sqlite3_vfs_find(prefix.c_str()) != nullptr) {
+    prefix += '_';
+  }
+  return prefix;
+}
+
 void UseSqliteInOneThread() {
   // Pages of its caches one by one: a node that starts gets those that one has just given back.
   constexpr int kPagesAtOnce = 0;

@@ -61,6 +61,9 @@ void UseSqliteInOneThread();
 // simulation at a time may run in a process.
 void SeedSqlite(std::uint64_t seed);
 
+// Returns a name that begins with `prefix`, and that no Vfs has. The machines of a drill coexist with others.
+std::string UnusedVfsName(std::string prefix);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_DISK_VFS_H_

@@ -16,8 +16,8 @@
 #include "server/node/etcd_files/checksums.h"
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "sim/machine/node_services.h"
 #include "storage/status.h"
 
@@ -35,10 +35,9 @@ constexpr const char* kForeignFiles[] = {
     "backups/lockstep-000000000000000b-9.part", "backups/lockstep-000000000000000a-3.part",
     "backups/lockstep-19700101T000000.000Z-r1-000000000000000a.snapshot.copy"};
 
-class BackupRotationDrill : public DrillMachine {
+class BackupRotationDrill : public OfflineDrill {
  public:
-  explicit BackupRotationDrill(Random random)
-      : DrillMachine(std::make_unique<Disk>(), random, FailureOf("backup")) {}
+  explicit BackupRotationDrill(Random random) : OfflineDrill(Disk(), random, FailureOf("backup")) {}
 
   void Run() {
     Check(server::MakeDirectories(files(), "backups"));

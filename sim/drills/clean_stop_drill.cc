@@ -13,18 +13,18 @@
 #include "core/replica.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 
 namespace lockstep::sim {
 namespace {
 
 constexpr char kRecord[] = "/clean-stop";
 
-class CleanStopDrill : public DrillMachine {
+class CleanStopDrill : public OfflineDrill {
  public:
   CleanStopDrill(const SimNode& node, Random random)
-      : DrillMachine(node.disk().Clone(), random,
+      : OfflineDrill(node.disk(), random,
                      FailureOf("clean-shutdown", "after a clean stop", node.id())),
         node_(node),
         before_(node.replica().GetStatus(node.replica().node().now())) {}

@@ -22,8 +22,8 @@
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/disk/disk.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "storage/node_store.h"
 
 namespace lockstep::sim {
@@ -46,10 +46,10 @@ std::vector<std::string> ContentsOf(const Disk& disk) {
   return contents;
 }
 
-class CorruptionDrill : public DrillMachine {
+class CorruptionDrill : public OfflineDrill {
  public:
   CorruptionDrill(const SimNode& node, Random random)
-      : DrillMachine(node.disk().Clone(), random,
+      : OfflineDrill(node.disk(), random,
                      FailureOf("corruption-detection", "on a copy of the files", node.id())),
         node_(node),
         identity_{node.config().raft.cluster, node.id()} {}
@@ -163,7 +163,7 @@ class CorruptionDrill : public DrillMachine {
     if (commits < 4) {
       return;  // the last ones may be torn
     }
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     FlipRandomBit(wal[kHeader + frame - 1]);
     fork->disk().Replace(kWal, std::move(wal));
     if (fork->LockFiles("", identity_).ok()) {
@@ -173,7 +173,7 @@ class CorruptionDrill : public DrillMachine {
   }
 
   void OpenCorruptFiles() {
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     const std::string corruption = Corrupt(fork->disk());
     const std::vector<std::string> before = ContentsOf(fork->disk());
     absl::Status refusal;
@@ -263,9 +263,9 @@ class CorruptionDrill : public DrillMachine {
   }
 
   void StartWithWrongFlags() {
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     const std::vector<std::string> before = ContentsOf(fork->disk());
-    const std::optional<Started> started = fork->Start(WrongFlags());
+    const std::optional<OpenedNode> started = fork->Start(WrongFlags());
     if (!started.has_value()) {
       if (ContentsOf(fork->disk()) != before) {
         Fail(
@@ -284,7 +284,7 @@ class CorruptionDrill : public DrillMachine {
 
   // A diverged node's files are intact, so only a marker keeps it from starting.
   void StartAfterDivergence() {
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     fork->Check(server::MarkDiverged(fork->files(), "/", "other data"));
     fork->disk().Arm(
         {.kinds = {OperationKind::kStat, OperationKind::kRead}, .nth = 1 + random().Below(4)});

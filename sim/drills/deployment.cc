@@ -1,21 +1,17 @@
 #include "sim/drills/deployment.h"
 
-#include <variant>
+#include <algorithm>
 
+#include "core/kv/command/requests.h"
 #include "core/raft/node.h"
-#include "net/introduction.h"
 #include "net/proto/etcd/rpc.pb.h"
-#include "server/node/datadir/markers.h"
-#include "server/node/datadir/node_files.h"
-#include "server/node/membership/identity.h"
-#include "server/node/membership/start.h"
+#include "sim/drills/network_replay.h"
+#include "sim/machine/link_faults.h"
 
 namespace lockstep::sim {
 namespace {
 
 constexpr char kDeploymentKey[] = "k";
-constexpr Duration kStepTime = Milliseconds(1);
-constexpr Duration kRedialInterval = Milliseconds(500);
 constexpr Duration kRestartDelay = Seconds(2);
 
 MachineAddresses AddressesAt(std::size_t number, std::size_t site) {
@@ -25,206 +21,42 @@ MachineAddresses AddressesAt(std::size_t number, std::size_t site) {
 
 }  // namespace
 
-DeployedNode::DeployedNode(Deployment* deployment, const MachineAddresses& addresses,
-                           const Random& random)
-    : deployment_(*deployment),
-      random_(random.Child(0)),
-      machine_(this, {}, addresses, {.work_unit_ns = deployment->work_unit_.ns}, {},
-               random.Child(1), deployment->world_) {}
-
-// ---- The process
-
-void DeployedNode::Start(server::Settings flags) {
-  Kill();
-  machine_.flags = std::move(flags);
-  last_exit_.reset();
-  Launch();
+Settings DeploymentSettings(std::size_t members, std::size_t machines) {
+  Settings settings = ProgramSettings();
+  settings.nodes = static_cast<std::int64_t>(machines);
+  settings.spares = static_cast<std::int64_t>(machines - members);
+  settings.bootstrap = kBootstrapStatic;     // Start() replaces the flags
+  settings.heartbeat_interval_us = 250'000;  // fewer events
+  settings.delay_min_us = 200;
+  settings.delay_spread_us = 2'000;
+  settings.disk_spread_us = 500;
+  settings.duplicate_permille = 20;
+  return settings;
 }
 
-void DeployedNode::Kill() {
-  machine_.disk.KillProcess();
-  for (const auto& [peer, link] : std::exchange(links_, {})) {
-    if (link.is_open()) {
-      Announce(*link.to, false);
-    }
-  }
-  machine_.KillProcess();
-  machine_.disk.StartProcess();
-}
-
-void DeployedNode::Launch() {
-  machine_.StartProcess();
-  machine_.process().Start([this] {
-    server::Settings settings = flags();
-    const auto outcome = server::StartMember(machine_.launcher(), &settings);
-    if (const auto* failure = std::get_if<server::StartFailure>(&outcome);
-        failure != nullptr && machine_.process().alive()) {
-      Exit(*failure);
-    }
-  });
-}
-
-std::optional<server::StartFailure> DeployedNode::StartNode(const server::Settings& settings) {
-  auto opened =
-      server::OpenNodeFiles(machine_.launcher().host(), settings, &machine_.launcher().log());
-  if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
-    return *failure;
-  }
-  auto& [wal_lock, databases, stored] = std::get<server::OpenedFiles>(opened);
-  server::Settings running = settings;
-  running.core = settings.replica();
-  running.core.raft.incarnation = databases.incarnation();
-  std::string error;
-  std::optional<Replica> started = Replica::Start(
-      running.core, std::move(stored), Random(random_.Next()), machine_.process().Now(), &error);
-  if (!started.has_value()) {
-    return server::StartFailure{server::ExitCode::kDataFolder, error, true};
-  }
-  machine_.Serve(running, *std::move(started), std::move(databases), deployment_.limits_, true);
-  machine_.services().Listen();
-  machine_.services().StartTasks();
-  machine_.process().Post({}, [this] {
-    ReconnectPeriodically();
-    machine_.services().driver().Run();
-  });
-  return std::nullopt;
-}
-
-void DeployedNode::Exit(server::StartFailure why) {
-  last_exit_ = std::move(why);
-  machine_.is_exiting = true;
-  Scheduler& scheduler = deployment_.scheduler_;
-  scheduler.Call(scheduler.now(), [this, &scheduler, exited = machine_.restart_count()] {
-    if (machine_.restart_count() != exited) {
-      return;
-    }
-    Kill();
-    scheduler.Call(scheduler.now() + kRestartDelay, [this, killed = machine_.restart_count()] {
-      if (machine_.restart_count() == killed) {
-        Launch();
-      }
-    });
-  });
-}
-
-void DeployedNode::OnEffects(const Effects& effects) {
-  if (effects.diverged.has_value()) {
-    deployment_.Check(server::MarkDiverged(files(), flags().data_dir, *effects.diverged));
-    Exit({server::ExitCode::kDiskFailed, *effects.diverged});
-  } else if (effects.expelled.has_value()) {
-    deployment_.Check(server::RecordExpulsion(files(), flags()));
-    Exit({server::ExitCode::kExpelled, *effects.expelled});
-  } else if (effects.membership.has_value()) {
-    machine_.process().Post({}, [this] { Reconnect(); });
-  }
-}
-
-void DeployedNode::OnDiskFailure(const absl::Status& status, const char*) {
-  deployment_.Check(status);
-}
-
-// ---- Peers
-
-bool DeployedNode::IsConnected(NodeId peer, const std::string& address) const {
-  const auto link = links_.find(peer);
-  return link != links_.end() && link->second.is_open() && link->second.is_member &&
-         link->second.to->addresses().peer.ToString() == WithIpAddress(address);
-}
-
-void DeployedNode::ReconnectPeriodically() {
-  Reconnect();
-  machine_.process().Post(kRedialInterval, [this] { ReconnectPeriodically(); });
-}
-
-void DeployedNode::Reconnect() {
-  std::map<NodeId, Link> before = std::exchange(links_, {});
-  for (const server::PeerTarget& peer : directory().Peers()) {
-    if (const auto kept = before.find(peer.id);
-        kept != before.end() && kept->second.is_open() &&
-        (kept->second.is_member || peer.addresses.size() == 1)) {
-      links_.insert(before.extract(kept));
-      continue;
-    }
-    for (const std::string& address : peer.addresses) {
-      if (const std::optional<Link> link = Dial(peer, address)) {
-        links_.emplace(peer.id, *link);
-        machine_.process().Post({}, [this, id = peer.id] {
-          machine_.services().driver().Deliver(SimDriver::LostMessages{id});
-        });
-        break;
-      }
-    }
-  }
-  for (const auto& [peer, link] : before) {
-    if (link.is_open()) {
-      Announce(*link.to, false);
-    }
-  }
-}
-
-std::optional<DeployedNode::Link> DeployedNode::Dial(const server::PeerTarget& peer,
-                                                     const std::string& address) {
-  const auto found = deployment_.nodes_.find(WithIpAddress(address));
-  if (found == deployment_.nodes_.end() || deployment_.calls_.PortAt(address) == nullptr) {
-    return std::nullopt;
-  }
-  DeployedNode* const to = found->second.get();
-  const raft::Config& own = config().raft;
-  if (!to->has_replica()) {  // the peer is bootstrapping
-    machine_.process().Start([this, address, own] {
-      const std::string header = net::DescribeSender(own.cluster, {own.id, advertised_address()});
-      SimTransport(deployment_.calls_, machine_.process(), {})
-          .Call(address, net::kExchangeMethod, "",
-                {.deadline = machine_.process().Now() + kRedialInterval,
-                 .headers = {{net::kIntroductionKey, header}}});
-    });
-    return std::nullopt;
-  }
-  const raft::Config& other = to->config().raft;
-  if (other.cluster != own.cluster) {
-    return std::nullopt;
-  }
-  Announce(*to, true);
-  if (other.id != peer.id) {
-    Announce(*to, false);
-    return std::nullopt;
-  }
-  if (const auto back = to->links_.find(own.id);
-      back == to->links_.end() || !back->second.is_open()) {
-    to->machine_.process().Post(kStepTime, [to] { to->Reconnect(); });
-  }
-  return Link{
-      .to = to,
-      .process = to->machine_.restart_count(),
-      .is_member = peer.incarnation == Incarnation() || peer.incarnation == other.incarnation};
-}
-
-void DeployedNode::Announce(DeployedNode& to, bool is_present) {
-  to.directory().SetInbound({config().raft.id, advertised_address()}, is_present);
-}
-
-void DeployedNode::Send(raft::Message message) {
-  const auto link = links_.find(message.to);
-  if (link == links_.end() || !link->second.is_open()) {
-    return;
-  }
-  DeployedNode* const to = link->second.to;
-  to->machine_.process().Post(kStepTime, [to, message = std::move(message)] {
-    to->machine_.services().driver().Deliver(message);
-  });
-}
-
-// ---- The deployment
-
-Deployment::Deployment(const Random& random, bool verifies_peers, Duration work_unit)
-    : parent_random_(random),
-      network_({}, 0, 0, random.Child(0), scheduler_, ignored_probes_, fault_free_),
+Deployment::Deployment(const Settings& settings, const Random& random)
+    : plan_{.settings = settings},
+      fault_random_(random.Child(4)),
+      network_(NetworkSettingsOf(settings), static_cast<std::size_t>(settings.nodes), 0,
+               random.Child(0), scheduler_, ignored_probes_, fault_free_),
       calls_(scheduler_, network_, trace_, random.Child(1), Seconds(1)),
-      limits_{.verifies_peers = verifies_peers},
-      work_unit_(work_unit),
+      judge_(static_cast<std::size_t>(settings.nodes), ignored_probes_),
       client_(scheduler_, nullptr, random.Child(2)),
       transport_(calls_, client_, {}) {
-  limits_.thresholds.health_interval = Milliseconds(500);
+  const MachineContext context{scheduler_, network_, trace_, ignored_probes_, fault_free_, calls_};
+  for (std::size_t i = 0; std::cmp_less(i, settings.nodes); ++i) {
+    nodes_.push_back(std::make_unique<SimNode>(NodeId{i + 1}, settings, ClockError(),
+                                               random.Child(3).Child(i), context,
+                                               std::vector<NodeListener*>{this}));
+    nodes_.back()->machine().addresses = AddressesAt(i % kMachinesPerSite, i / kMachinesPerSite);
+  }
+  judge_.Begin(InitialMembership(settings));
+  judge_.SetBounds(kCoreDefaults.bounds);
+  judge_.Host(StateMachineOf(settings));
+  judge_.clocks().SetDrift(settings.clock_drift_ppm);
+  checkers_.emplace(CheckContext{plan_.settings, plan_, requests_, judge_, fault_free_, liveness_,
+                                 ignored_probes_, nodes_},
+                    judge_);
   calls_.SetLookUp([this](const std::string& service,
                           const std::string& domain) -> absl::StatusOr<std::vector<std::string>> {
     const auto found = srv_records_.find(absl::StrCat(service, ".", domain));
@@ -235,22 +67,242 @@ Deployment::Deployment(const Random& random, bool verifies_peers, Duration work_
   });
 }
 
-// Nodes refer to each other while they run.
-Deployment::~Deployment() {
-  client_.Kill();
-  for (const auto& [address, node] : nodes_) {
-    node->Kill();
+void Deployment::Start(SimNode& node, server::Settings flags) {
+  node.Kill();
+  node.Deploy(std::move(flags));
+  StartAfter({}, node);
+}
+
+SimNode& Deployment::StartOn(const Disk& disk, server::Settings flags, std::size_t number) {
+  SimNode& node = Node(number);
+  if (!judge_.is_restored()) {
+    judge_.BeginRestored();
+    node.LoadRowsInFirstStart();
+  }
+  node.disk().CopyFilesOf(disk);
+  flags.core = CommonFlags(number, 0).core;
+  Start(node, std::move(flags));
+  return node;
+}
+
+void Deployment::StartAfter(Duration delay, SimNode& node) {
+  scheduler_.Call(scheduler_.now() + delay, [&node, restarts = node.restart_count()] {
+    if (node.restart_count() == restarts) {
+      node.Start();
+    }
+  });
+}
+
+void Deployment::LeaveModel(SimNode& node) {
+  node.SetForeignIdentity(true);
+  next_id_at_leaving_[node.number()] = judge_.committed_membership().next_id;
+}
+
+void Deployment::Loaded(const SimNode& node, const StoredState& /*stored*/) {
+  const auto left = next_id_at_leaving_.find(node.number());
+  const raft::Member* const member = judge_.committed_membership().Find(node.id());
+  if (left != next_id_at_leaving_.end() && node.id() >= left->second && member != nullptr &&
+      member->incarnation == node.config().raft.incarnation) {
+    next_id_at_leaving_.erase(left);
+    Node(node.number().value - 1).SetForeignIdentity(false);
   }
 }
 
-DeployedNode& Deployment::Node(std::size_t number, std::size_t site) {
-  const MachineAddresses addresses = AddressesAt(number, site);
-  std::unique_ptr<DeployedNode>& node = nodes_[addresses.peer.ToString()];
-  if (node == nullptr) {
-    node = std::make_unique<DeployedNode>(this, addresses,
-                                          parent_random_.Child(3 + site).Child(number));
+void Deployment::EndModel() {
+  next_id_at_leaving_.clear();
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    node->SetForeignIdentity(true);
   }
-  return *node;
+}
+
+StartProgress Deployment::StartUntilOpen(SimNode& node, server::Settings flags) {
+  StartProgress progress;
+  node.Deploy(std::move(flags));
+  if (!node.disk().alive()) {
+    return progress;  // it was killed before its first step
+  }
+  node.StartUntilOpen(&progress);
+  for (const SimTime end = scheduler_.now() + Seconds(10);
+       !node.machine().is_exiting && !scheduler_.empty() && scheduler_.now() < end;) {
+    HandleNextEvent();
+  }
+  if (!node.machine().is_exiting) {
+    node.disk().KillProcess();
+  }
+  node.EndProcess();
+  return progress;
+}
+
+void Deployment::HandleNextEvent() {
+  try {
+    if (const Event event = scheduler_.Pop(); event.kind == EventKind::kCallback) {
+      scheduler_.RunCallback(event);
+    } else {
+      HandleNetworkEvent(event, network_, nodes_);
+    }
+  } catch (const Violation& violation) {
+    // Its evidence would refer to the nodes of the main world.
+    throw Violation::OfApplication(violation.property(),
+                                   absl::StrCat("in a drill (", steps_, "), ", violation.what()));
+  }
+}
+
+void Deployment::RunNext() {
+  HandleNextEvent();
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    if (node->crash_is_due()) {
+      node->Kill();
+      StartAfter(kRestartDelay, *node);
+    }
+  }
+}
+
+void Deployment::DisturbNetwork(const Plan& plan) {
+  RunFor({});  // begins the starts that are due
+  std::vector<NodeId> machines;
+  NodeId leader;
+  bool is_modeled = true;
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    if (!node->has_process()) {
+      continue;
+    }
+    machines.push_back(node->number());
+    is_modeled = is_modeled && !node->has_foreign_identity();
+    if (leader == NodeId() || (node->running() && RaftOf(*node).role() == Role::kLeader)) {
+      leader = node->number();
+    }
+  }
+  const std::vector<Fault> faults =
+      machines.size() < 2 ? std::vector<Fault>()
+                          : DrawLinkFaults(plan, plan_.settings, machines, leader, fault_random_);
+  if (faults.empty()) {
+    return;
+  }
+  Note("network faults");
+  fault_free_.BeginDisturbance();
+  network_.SetSettings(FaultyLinksOf(plan, plan_.settings));
+  SimTime end;
+  for (const Fault& fault : faults) {
+    const SimTime begin = scheduler_.now() + (fault.at - SimTime());
+    for (const bool begins : {true, false}) {
+      scheduler_.Call(begins ? begin : begin + fault.lasts,
+                      [=, this] { SetLinkFault(network_, fault, {fault.node}, begins); });
+    }
+    end = std::max(end, begin + fault.lasts);
+  }
+  while (scheduler_.now() <= end) {
+    RunFor(Milliseconds(fault_random_.Between(1, 1500)));
+    if (is_modeled) {
+      WriteAndRead();
+    }
+  }
+  network_.SetSettings(NetworkSettingsOf(plan_.settings));
+  RunFor(std::max(network_.last_arrival() - scheduler_.now(), Duration()));
+  fault_free_.EndDisturbance(scheduler_.now());
+}
+
+bool Deployment::WriteAndRead() {
+  const std::size_t before = acknowledged_.size();
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    if (!node->running()) {
+      continue;
+    }
+    const std::string key = absl::StrCat("replicated-", requests_);
+    const std::vector<server::ReplyResult> replies =
+        ExecuteAll(*node, {kv::Transact{.transaction = kv::PutTransaction(key, "v")},
+                           Read{.range = kv::Range{.keys = {"a", "z"}, .limit = 20}}});
+    if (const auto* const result = CommandResultAs<kv::TransactionResult>(replies.front())) {
+      acknowledged_[key] = result->revision;
+    }
+  }
+  return acknowledged_.size() > before;
+}
+
+void Deployment::CheckReplication(Property property, const Plan& plan) {
+  for (std::size_t i = 1; i < nodes_.size(); ++i) {
+    if (Node(i).restart_count() == 0) {
+      Note("join machine ", i);
+      server::Settings flags = CommonFlags(i, 0);
+      flags.cluster_name = Node(0).flags().cluster_name;
+      flags.join = {Node(0).addresses().peer};
+      Start(Node(i), std::move(flags));
+    }
+  }
+  DisturbNetwork(plan);
+  const auto is_equal_voter = [this](const auto& node) {
+    return node->running() && RaftOf(*node).membership().membership.IsVoter(node->id()) &&
+           RaftOf(*node).membership().membership.rules == raft::kRulesKnown &&
+           node->replica().machine().summary() == Node(0).replica().machine().summary();
+  };
+  if (!Await(Seconds(40), [this] { return WriteAndRead(); }) ||
+      !Await(Seconds(40), [&] { return std::ranges::all_of(nodes_, is_equal_voter); })) {
+    Fail(property,
+         "all machines should be voters of the newest cluster version that accept writes and have "
+         "equal data, but are not after "
+         "40 s");
+  }
+  for (const auto& [key, revision] : acknowledged_) {
+    if (Node(0).replica().machine().Find(key).value_or(kv::KeyValue()).mod_revision != revision) {
+      Fail(property, "key ", key, " is lost, but its put was acknowledged at revision ",
+           revision.value);
+    }
+  }
+}
+
+void Deployment::AwaitLeadership(Property property, const SimNode& node) {
+  const SimTime end = scheduler_.now() + Seconds(10);
+  while (!node.running() || RaftOf(node).role() != Role::kLeader ||
+         node.replica().machine().summary().applied_term != RaftOf(node).current_term()) {
+    if (scheduler_.now() > end || !node.stop_reason().empty()) {
+      Fail(property, "the only voter must elect itself and commit, but made no progress. ",
+           node.stop_reason());
+    }
+    RunNext();
+  }
+}
+
+std::vector<server::ReplyResult> Deployment::ExecuteAll(const SimNode& node,
+                                                        std::vector<server::RequestBody> requests) {
+  // After a violation, the callbacks outlive this call.
+  const auto replies = std::make_shared<std::map<std::size_t, server::ReplyResult>>();
+  for (std::size_t i = 0; i < requests.size(); ++i) {
+    ++requests_;
+    node.services().context().dispatcher->Submit(
+        std::move(requests[i]), kv::Credentials::Member(), node.LocalTime() + kCallTimeout,
+        [replies, i](server::ReplyResult reply, const auto&) {
+          replies->emplace(i, std::move(reply));
+        });
+  }
+  for (const SimTime end = scheduler_.now() + kCallTimeout;
+       replies->size() < requests.size() && scheduler_.now() < end;) {
+    RunNext();
+  }
+  std::vector<server::ReplyResult> results(requests.size(), server::Unserved::kOutcomeUnknown);
+  for (auto& [i, reply] : *replies) {
+    results[i] = std::move(reply);
+  }
+  return results;
+}
+
+Revision Deployment::PutAsMember(const SimNode& node, const std::string& key,
+                                 const std::string& value) {
+  const server::ReplyResult reply =
+      Execute(node, kv::Transact{.transaction = kv::PutTransaction(key, value)});
+  const auto* const result = CommandResultAs<kv::TransactionResult>(reply);
+  return result == nullptr ? Revision() : result->revision;
+}
+
+std::vector<WatchResponse> Deployment::Watch(const SimNode& node, CreateWatch request) {
+  server::Dispatcher& dispatcher = *node.services().context().dispatcher;
+  const WatchStreamId stream = dispatcher.NewWatchStream();
+  request.credentials = kv::Credentials::Member();
+  dispatcher.Watch(stream, std::move(request), &watched_);
+  RunFor(Milliseconds(10));
+  if (!node.running() || watched_.responses.empty()) {
+    Fail("progress", "a watch got no response. ", node.stop_reason());
+  }
+  dispatcher.EndWatch(stream);
+  return std::exchange(watched_.responses, {});
 }
 
 server::Settings Deployment::CommonFlags(std::size_t number, std::size_t site) {
@@ -261,7 +313,8 @@ server::Settings Deployment::CommonFlags(std::size_t number, std::size_t site) {
   flags.listen_client = flags.advertise_client = own.client;
   flags.given["advertise-peer"] = flags.given["advertise-client"] = {};
   flags.client_cert_auth = true;
-  flags.core.raft.heartbeat_interval = Milliseconds(250);  // fewer events
+  flags.core.raft.heartbeat_interval = Microseconds(plan_.settings.heartbeat_interval_us);
+  flags.core.state_machine = StateMachineOf(plan_.settings);
   flags.core.maintenance_interval = {};
   return flags;
 }
@@ -315,7 +368,7 @@ bool Deployment::Await(Duration timeout, absl::FunctionRef<bool()> condition) {
   return true;
 }
 
-bool Deployment::Put(const DeployedNode& node, const std::string& value) {
+bool Deployment::Put(const SimNode& node, const std::string& value) {
   etcdserverpb::PutRequest request;
   request.set_key(kDeploymentKey);
   request.set_value(value);
@@ -323,7 +376,7 @@ bool Deployment::Put(const DeployedNode& node, const std::string& value) {
       .ok();
 }
 
-std::optional<std::string> Deployment::Get(const DeployedNode& node) {
+std::optional<std::string> Deployment::Get(const SimNode& node) {
   etcdserverpb::RangeRequest request;
   request.set_key(kDeploymentKey);
   const auto response =
@@ -334,7 +387,7 @@ std::optional<std::string> Deployment::Get(const DeployedNode& node) {
   return response->kvs().empty() ? "" : response->kvs(0).value();
 }
 
-void Deployment::EnableAuth(const DeployedNode& node) {
+void Deployment::EnableAuth(const SimNode& node) {
   const auto call = [&](const char* method, const google::protobuf::MessageLite& request) {
     // All responses of this service begin with the header.
     CallOrFail<etcdserverpb::AuthEnableResponse>(

@@ -1,5 +1,5 @@
-// A private cluster for drills that need running nodes. It has machines, a reliable network, a client and its own
-// virtual time, which advances while the drill waits or calls. It does not affect the main simulated cluster.
+// A private cluster for drills that need running nodes. It has the nodes, the network and the checkers of the main
+// world, a supervisor, a client, and its own virtual time, which advances while the drill waits or calls.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_
 #define LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_
@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -26,89 +27,59 @@
 #include "sim/base/process.h"
 #include "sim/base/scheduler.h"
 #include "sim/base/violation.h"
-#include "sim/machine/machine.h"
+#include "sim/check/checker.h"
 #include "sim/machine/network.h"
+#include "sim/machine/node.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 
-class Deployment;
+// Returns lockstepd's defaults, for `machines` machines of which the first `members` bootstrap a cluster.
+Settings DeploymentSettings(std::size_t members, std::size_t machines);
 
-// A machine of a Deployment: a volume, two addresses, and a supervisor that keeps lockstepd running. Unlike a SimNode
-// it has no fixed node ID, and reaches its peers by address, as server/shell/peers/link.h does.
-class DeployedNode final : private Machine::Owner {
- public:
-  // `deployment` must outlive this.
-  DeployedNode(Deployment* deployment, const MachineAddresses& addresses, const Random& random);
-  ~DeployedNode() override { Kill(); }
+// Returns null unless `reply` is the result of a command, and of this type.
+template <class Result>
+const Result* CommandResultAs(const server::ReplyResult& reply) {
+  return std::get_if<Result>(std::get_if<kv::CommandResult>(&reply));
+}
 
-  // Starts a process with `flags`, and another one whenever it has exited. Restart() uses the same flags.
-  void Start(server::Settings flags);
-  void Restart() { Start(flags()); }
-  // kill -9, without a restart.
-  void Kill();
-
-  const MachineAddresses& addresses() const { return machine_.addresses; }
-  const server::Settings& flags() const { return machine_.flags; }
-  Disk& disk() { return machine_.disk; }
-  server::FileSystem& files() { return machine_.files; }
-  bool has_replica() const { return machine_.serves(); }
-  // Whether the node refuses clients because another cluster expects a member at its address.
-  bool is_claimed() const { return has_replica() && directory().is_claimed(); }
-  // Returns why a process last exited without being killed; nullopt if none has since Start().
-  const std::optional<server::StartFailure>& last_exit() const { return last_exit_; }
-  // REQUIRES, for both: has_replica().
-  const Replica& replica() const { return machine_.services().driver().replica(); }
-  const ReplicaConfig& config() const { return machine_.services().settings().core; }
-
- private:
-  struct Link {
-    DeployedNode* to = nullptr;
-    std::uint64_t process = 0;  // its machine's restart_count() when the link was opened
-    bool is_member = false;     // `to` has the expected data directory ID
-
-    bool is_open() const { return to->machine_.restart_count() == process; }
-  };
-
-  void Launch();
-  std::optional<server::StartFailure> StartNode(const server::Settings& settings) override;
-  void OnEffects(const Effects& effects) override;
-  void OnDiskFailure(const absl::Status& status, const char* what) override;
-  void Exit(server::StartFailure why);
-
-  server::PeerDirectory& directory() const { return *machine_.services().context().directory; }
-  std::string advertised_address() const {
-    return machine_.services().settings().advertised_peer_address().ToString();
-  }
-  bool IsConnected(NodeId peer, const std::string& address) const override;
-  void Reconnect();
-  void ReconnectPeriodically();
-  std::optional<Link> Dial(const server::PeerTarget& peer, const std::string& address);
-  void Announce(DeployedNode& to, bool is_present);
-  void Send(raft::Message message) override;
-
-  Deployment& deployment_;
-  Random random_;
-  std::optional<server::StartFailure> last_exit_;
-  std::map<NodeId, Link> links_;
-  Machine machine_;
-};
-
-class Deployment {
+class Deployment : protected NodeListener {
  public:
   static constexpr char kDataDirectory[] = "/data";
   static constexpr char kRootPassword[] = "usual";
+  static constexpr std::size_t kMachinesPerSite = 5;
 
-  // With `verifies_peers`, members have peer certificates. `work_unit` is the CPU time of a unit of work.
-  Deployment(const Random& random, bool verifies_peers, Duration work_unit = {});
-  ~Deployment();
+  Deployment(const Settings& settings, const Random& random);
+  ~Deployment() override { client_.Kill(); }
   Deployment(const Deployment&) = delete;
   Deployment& operator=(const Deployment&) = delete;
 
-  // Returns machine `number` of a site, such as a Kubernetes namespace. Creates it on first use, with an empty volume.
-  DeployedNode& Node(std::size_t number, std::size_t site = 0);
+  // Returns machine `number` of a site, such as a Kubernetes namespace. Both count from 0.
+  SimNode& Node(std::size_t number, std::size_t site = 0) {
+    return *nodes_.at(site * kMachinesPerSite + number);
+  }
+
+  // Kills the node's process. Starts one with `flags`, and another whenever it has exited, until SimNode::Kill().
+  void Start(SimNode& node, server::Settings flags);
+  // Starts machine `number` on a copy of `disk`, whose files begin the cluster, with the deployment's timeouts and limits.
+  SimNode& StartOn(const Disk& disk, server::Settings flags, std::size_t number = 0);
+  // Runs one start until the node has opened its files or exits. Kills a process that keeps waiting for other machines.
+  // REQUIRES: !node.has_process().
+  StartProgress StartUntilOpen(SimNode& node, server::Settings flags);
+  // The Judge models one history. Call this before an accident lets `node` begin another one: only the checks of its own
+  // steps remain, until the modeled cluster adds it as a new member.
+  void LeaveModel(SimNode& node);
+  // The same for all nodes, if an accident makes a quorum forget its promises.
+  void EndModel();
+
+  // Repeats some network faults of `plan` among the machines that have a process. Meanwhile, a client writes and reads
+  // at each node, unless one is outside the model.
+  void DisturbNetwork(const Plan& plan);
+  // Lets the machines that were never started join machine 0, and writes during network faults. All machines must then
+  // be voters with equal data, which has each acknowledged write.
+  void CheckReplication(Property property, const Plan& plan);
 
   // The flags of the Helm chart with this number of replicas.
   server::Settings ChartFlags(std::size_t number, std::size_t replicas, std::size_t site = 0);
@@ -122,6 +93,21 @@ class Deployment {
   // Evaluates `condition` twice a second. False if it does not hold within `timeout`.
   bool Await(Duration timeout, absl::FunctionRef<bool()> condition);
 
+  // Runs until `node` has applied an entry of a term that it leads.
+  void AwaitLeadership(Property property, const SimNode& node);
+
+  // These bypass the services, and have a member's permissions. REQUIRES: node.running().
+  // Submits all requests concurrently, and returns their results in order.
+  std::vector<server::ReplyResult> ExecuteAll(const SimNode& node,
+                                              std::vector<server::RequestBody> requests);
+  server::ReplyResult Execute(const SimNode& node, server::RequestBody request) {
+    return ExecuteAll(node, {std::move(request)}).front();
+  }
+  // Returns the revision of the put, or 0 if it was not acknowledged.
+  Revision PutAsMember(const SimNode& node, const std::string& key, const std::string& value);
+  // Creates a watch, and returns the responses that it gets without further writes.
+  std::vector<WatchResponse> Watch(const SimNode& node, CreateWatch request);
+
   // Sends a request as root and waits for the response. Uses a short deadline unless `call` has one.
   template <class Response>
   absl::StatusOr<Response> Call(const server::Address& address, std::string_view method,
@@ -130,6 +116,7 @@ class Deployment {
     if (call.deadline == Instant::Never()) {
       call.deadline = client_.Now() + kCallTimeout;
     }
+    ++requests_;
     std::optional<absl::StatusOr<Response>> response;
     client_.Start([&] {
       response =
@@ -150,10 +137,10 @@ class Deployment {
   }
 
   // These use one key. Get() is linearizable, and returns an empty value if the key is missing.
-  bool Put(const DeployedNode& node, const std::string& value);
-  std::optional<std::string> Get(const DeployedNode& node);
+  bool Put(const SimNode& node, const std::string& value);
+  std::optional<std::string> Get(const SimNode& node);
   // Creates root, with kRootPassword, and enables authentication.
-  void EnableAuth(const DeployedNode& node);
+  void EnableAuth(const SimNode& node);
 
   // Adds a step to the list that violations quote.
   template <class... Pieces>
@@ -167,31 +154,48 @@ class Deployment {
   // Throws Violation unless `status` is OK.
   void Check(const absl::Status& status) const;
 
-  net::Environment& environment() { return client_; }
+  // The process of the client and of the operator's commands.
+  Process& environment() { return client_; }
 
  private:
-  friend class DeployedNode;
+  struct WatchCollector final : server::WatchSink {
+    void Deliver(std::vector<WatchResponse> more) override {
+      responses.insert(responses.end(), more.begin(), more.end());
+    }
+    std::vector<WatchResponse> responses;
+  };
 
   static constexpr Duration kCallTimeout = Milliseconds(300);
 
+  void Loaded(const SimNode& node, const StoredState& stored) override;
+  // Returns whether any node has acknowledged its write.
+  bool WriteAndRead();
   server::Settings CommonFlags(std::size_t number, std::size_t site);
-  void RunNext() { scheduler_.RunCallback(scheduler_.Pop()); }
+  void StartAfter(Duration delay, SimNode& node);
+  void HandleNextEvent();
+  // Also restarts the nodes that have exited.
+  void RunNext();
 
-  const Random parent_random_;
+  const Plan plan_;  // without faults and operations
+  Random fault_random_;
   Scheduler scheduler_;
   ProbeCounts ignored_probes_;
   FaultFreePeriod fault_free_;
+  const LivenessPhase liveness_{0};  // it never begins
   Trace trace_;
   Network network_;
   RpcNetwork calls_;
-  const MachineContext world_{scheduler_, network_, trace_, ignored_probes_, fault_free_, calls_};
-  ServiceLimits limits_;
-  const Duration work_unit_;
+  Judge judge_;
+  std::uint64_t requests_ = 0;
+  std::optional<Checkers> checkers_;
+  std::map<NodeId, NodeId> next_id_at_leaving_;   // by machine, after LeaveModel()
+  std::map<std::string, Revision> acknowledged_;  // the puts of WriteAndRead()
+  WatchCollector watched_;
+  std::map<std::string, std::vector<std::string>> srv_records_;  // by name
+  Nodes nodes_;
   Process client_;
   SimTransport transport_;
   std::string steps_;
-  std::map<std::string, std::vector<std::string>> srv_records_;  // by name
-  std::map<std::string, std::unique_ptr<DeployedNode>> nodes_;   // by peer address
 };
 
 }  // namespace lockstep::sim

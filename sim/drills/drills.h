@@ -1,5 +1,6 @@
 // A drill is a self-contained test of an operator procedure, such as a restore. It runs on private machines and does
-// not affect the simulated cluster. Every function throws Violation if a check fails.
+// not affect the simulated cluster. Its nodes meet the network faults of `plan`. Every function throws
+// Violation if a check fails.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILLS_H_
 #define LOCKSTEP_SIM_DRILLS_DRILLS_H_
@@ -36,7 +37,7 @@ void RunMemberDirectoryDrill(Random random);
 
 // Recovers a cluster from a copy of `disk`, which belongs to node `identity`. Returns false if there is nothing to
 // recover, as on a corrupt disk.
-bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
                       const Judge& judge, Random random);
 
 // Checks that members deny anonymous clients while they replay their logs.
@@ -50,8 +51,11 @@ std::optional<std::string> RunBackupDrill(const storage::Identity& identity, con
 // Restores `snapshot`, the output of the Snapshot RPC, with random options and interruptions. The result must be the
 // committed state at the snapshot's index, at revision `at_least` or later. Returns false, and does nothing, if the
 // run's faults void that guarantee.
-bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,
+bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Plan& plan,
                      const Judge& judge, Random random);
+
+// If `snapshot` does not match its hash, checks that a restore refuses it, and returns true.
+bool RunCorruptRestoreDrill(const std::string& snapshot, Random random);
 
 // Flips a bit in a copy of `disk` and runs `recover --salvage`. `intact` is the state that `disk` holds.
 void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
@@ -61,7 +65,7 @@ void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
 void RunSpaceDrill(Random random);
 
 // Copies, loses, corrupts and restores the volumes of a running cluster.
-void RunVolumeDrill(Random random, ProbeCounts& probes);
+void RunVolumeDrill(const Plan& plan, Random random, ProbeCounts& probes);
 
 }  // namespace lockstep::sim
 

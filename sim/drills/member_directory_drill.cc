@@ -25,8 +25,8 @@
 #include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
 #include "sim/drills/bolt_files.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "storage/file/little_endian.h"
 #include "storage/node_store.h"
 
@@ -40,7 +40,7 @@ constexpr char kPlaceholderPath[] = "/data/member/snap/db/lockstep";
 constexpr char kMembers[] = "/data/members";
 constexpr char kOldRestore[] = "/old-restore";
 
-// Arguments of DrillMachine::Interrupt().
+// Arguments of OfflineDrill::Interrupt().
 constexpr std::uint64_t kStopSteps = 8;
 constexpr std::uint64_t kRelinkSteps = 28;
 constexpr std::uint64_t kMoveLogSteps = 38;
@@ -148,10 +148,10 @@ struct ExpectEmpty {};
 // The data that the node must start with: none, an index into datasets_, or a restore.
 using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore>;
 
-class MemberDirectoryDrill : public DrillMachine {
+class MemberDirectoryDrill : public OfflineDrill {
  public:
   MemberDirectoryDrill(Random random, bool changes_wal_dir)
-      : DrillMachine(std::make_unique<Disk>(), random,
+      : OfflineDrill(Disk(), random,
                      [this](const std::string& why) {
                        return Violation("member-directory",
                                         absl::StrCat(why, " (steps: ", step_log_, ")"));
@@ -442,7 +442,7 @@ class MemberDirectoryDrill : public DrillMachine {
   // Returns false if the start was interrupted.
   bool TryStart(const Expected& expected) {
     {
-      std::optional<Started> node = Start(flags_);
+      std::optional<OpenedNode> node = Start(flags_);
       if (!node && was_interrupted()) {
         NoteStep("interrupted");
         return false;
@@ -464,7 +464,7 @@ class MemberDirectoryDrill : public DrillMachine {
   }
 
   // Checks that the node started with the expected data, and sets current_.
-  void CheckDataset(const Started& node, const Expected& expected) {
+  void CheckDataset(const OpenedNode& node, const Expected& expected) {
     const StoredState& stored = node.files.stored;
     const Dataset found = DatasetOf({node.settings.cluster_id(), node.settings.node_id},
                                     node.files.store.incarnation(), stored);
@@ -503,7 +503,7 @@ class MemberDirectoryDrill : public DrillMachine {
     datasets_.push_back(found);
   }
 
-  void CheckWalDirectory(Started& node) {
+  void CheckWalDirectory(OpenedNode& node) {
     const std::filesystem::path entries = node.files.store.log().link_target().value_or("");
     if (entries.parent_path() != flags_.wal_dir) {
       Fail("the log is in '", entries.parent_path().string(), "', but wal-dir is '", flags_.wal_dir,
@@ -525,7 +525,7 @@ class MemberDirectoryDrill : public DrillMachine {
   }
 
   // Writes to the files as a running node would.
-  void Write(Started& node) {
+  void Write(OpenedNode& node) {
     Dataset& dataset = datasets_[current_];
     dataset.term = dataset.term.Next();
     dataset.applied = dataset.applied.Next();

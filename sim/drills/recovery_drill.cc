@@ -30,10 +30,11 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
-#include "sim/drills/drill_machine.h"
+#include "sim/drills/deployment.h"
 #include "sim/drills/drills.h"
-#include "sim/machine/standalone_node.h"
+#include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
+#include "storage/log/spill_store.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 
@@ -45,15 +46,15 @@ constexpr char kNewCluster[] = "recovered";
 constexpr std::uint64_t kRecoverySteps = 90;
 constexpr std::uint32_t kFileMode = 0640;
 
-class RecoveryDrill : public DrillMachine {
+class RecoveryDrill : public OfflineDrill {
  public:
-  RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+  RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
                 const Judge& judge, Random random)
-      : DrillMachine(disk.Clone(), random,
+      : OfflineDrill(disk, random,
                      FailureOf("recovery", "in a recovery from the files", identity.node)),
         identity_(identity),
         node_(identity.node),
-        settings_(settings),
+        plan_(plan),
         judge_(judge),
         salvage_random_(random.Child(2)),
         flags_(FlagsOf(kDirectory, kNewCluster, node_)) {
@@ -146,7 +147,8 @@ class RecoveryDrill : public DrillMachine {
     }
     CutPower(CrashMode::kKeepAll);
     for (const std::string& name : NamesIn(kDirectory)) {
-      if (!disk().Content(PathOf(name)).empty()) {
+      // A power cut may leave a spill file, which no process reads again.
+      if (!disk().Content(PathOf(name)).empty() && !name.ends_with(storage::kSpillSuffix)) {
         old_files_[name] = disk().Content(PathOf(name));
       }
     }
@@ -155,7 +157,7 @@ class RecoveryDrill : public DrillMachine {
 
   server::RecoverOptions Options() const {
     server::RecoverOptions options;
-    options.state_machine = StateMachineOf(settings_);
+    options.state_machine = StateMachineOf(plan_.settings);
     options.data_dir = kDirectory;
     options.new_cluster_name = kNewCluster;
     options.peer_address = "drill:2380";
@@ -203,8 +205,8 @@ class RecoveryDrill : public DrillMachine {
           "an interrupted recovery changed the old files, but had not made a complete copy of "
           "them");
     }
-    const std::unique_ptr<DrillMachine> fork = Fork();
-    std::optional<Started> started = fork->StartWithEachStatFailing(flags_);
+    const std::unique_ptr<OfflineDrill> fork = Fork();
+    std::optional<OpenedNode> started = fork->StartWithEachStatFailing(flags_);
     if (started && started->data() != nullptr) {
       fork->disk().DisarmFaults();
       fork->LoadValues(*started);
@@ -249,7 +251,7 @@ class RecoveryDrill : public DrillMachine {
     if (!stored.log.entries.empty() && !is_superseded) {
       old_last_index_ = std::max(old_last_index_, stored.log.entries.back().index);
     }
-    return storage::ReadLastState(&files, kDirectory, StateMachineOf(settings_));
+    return storage::ReadLastState(&files, kDirectory, StateMachineOf(plan_.settings));
   }
 
   void SetOldState(storage::LastState old) {
@@ -269,12 +271,14 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // The new single-node cluster must hold the old data, elect its only voter, commit, and handle the old clients.
-  void CheckNewCluster(Started started) {
-    StandaloneNode node = RunAsLeader(std::move(started), settings_);
-    const Replica& replica = node.replica();
-    CheckData(replica.machine());
-    CheckLeases(replica.machine());
-    const raft::Membership& members = replica.machine().membership().membership;
+  void CheckNewCluster(OpenedNode started) {
+    if (started.data() == nullptr) {
+      Fail("the recovered node started empty");
+    }
+    LoadValues(started);
+    CheckData(*started.data());
+    CheckLeases(*started.data());
+    const raft::Membership& members = started.data()->membership().membership;
     if (members.members.size() != 1 || members.Find(node_) == nullptr ||
         members.next_id < old_.members.next_id || members.next_id <= node_) {
       Fail("the new cluster has the configuration (", raft::ToText(members), ") and next node ID ",
@@ -285,11 +289,20 @@ class RecoveryDrill : public DrillMachine {
       Fail("the new cluster has origin ", members.origin,
            ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin);
     }
-    const Index begin = replica.machine().applied_index();
-    node.RunUntil([&] { return replica.node().commit_index() > begin; });
-    CheckOldClients(&node);
-    CheckOldHistory(&node);
-    CheckNewHistory(&node);
+    Settings settings = DeploymentSettings(1, random().Chance(1, 3) ? 3 : 1);
+    settings.application = plan_.settings.application;
+    Deployment cluster(settings, Random(random().Next()));
+    cluster.Note("recover node ", node_.value);
+    // Cluster time continues, and must not be ahead of the true time.
+    cluster.RunFor({static_cast<std::int64_t>(started.data()->time().value)});
+    const SimNode& node = cluster.StartOn(disk(), flags_);
+    cluster.AwaitLeadership("recovery", node);
+    CheckOldClients(cluster, node, started.data()->revision());
+    CheckOldHistory(cluster, node);
+    CheckNewHistory(cluster, node);
+    if (settings.nodes > 1) {
+      cluster.CheckReplication("recovery", plan_);
+    }
   }
 
   // Each lease keeps its keys. Its holder may have renewed it at members that are lost.
@@ -306,12 +319,14 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // Reads and watches must fail at any revision that the old cluster may have used differently.
-  void CheckOldHistory(StandaloneNode* node) const {
+  void CheckOldHistory(Deployment& cluster, const SimNode& node) const {
     const Revision newest = std::max(old_.revision, judge_.reference().revision());
     for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
-      const auto read = node->replica().machine().Read(kv::Range{.keys = {"k"}, .revision = lost});
-      const std::vector<WatchResponse> responses = node->Watch({.keys = {"k"}, .start = lost});
-      if (!std::holds_alternative<kv::CommandError>(read) ||
+      const auto read =
+          cluster.Execute(node, Read{.range = kv::Range{.keys = {"k"}, .revision = lost}});
+      const std::vector<WatchResponse> responses =
+          cluster.Watch(node, {.keys = {"k"}, .start = lost});
+      if (CommandResultAs<kv::CommandError>(read) == nullptr ||
           !std::holds_alternative<WatchCanceled>(responses.back().said)) {
         Fail("revision ", lost,
              " can be read or watched, but must be compacted because the old cluster "
@@ -321,28 +336,25 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // New writes can be watched, read at their revisions, and compacted.
-  void CheckNewHistory(StandaloneNode* node) const {
-    const kv::Machine& machine = node->replica().machine();
-    const auto put = [&](const char* value) {
-      node->Execute(kv::Transact{.transaction = kv::PutTransaction("k", value)});
-      return machine.revision();
-    };
-    const Revision first = put("first");
-    const Revision second = put("second");
+  void CheckNewHistory(Deployment& cluster, const SimNode& node) const {
+    const Revision first = cluster.PutAsMember(node, "k", "first");
+    const Revision second = cluster.PutAsMember(node, "k", "second");
     const auto read_first = [&]() -> std::string {
-      const auto read = machine.Read(kv::Range{.keys = {"k"}, .revision = first});
-      const auto* result = std::get_if<kv::RangeResult>(&read);
-      return result == nullptr || result->found.empty()
+      const auto read =
+          cluster.Execute(node, Read{.range = kv::Range{.keys = {"k"}, .revision = first}});
+      const auto* result = std::get_if<ReadResult>(&read);
+      return result == nullptr || result->range.found.empty()
                  ? ""
-                 : std::string(result->found.front().value.view());
+                 : std::string(result->range.found.front().value.view());
     };
-    const std::vector<WatchResponse> responses = node->Watch({.keys = {"k"}, .start = first});
+    const std::vector<WatchResponse> responses =
+        cluster.Watch(node, {.keys = {"k"}, .start = first});
     const auto* events = std::get_if<WatchEvents>(&responses.back().said);
     if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
       Fail("the new cluster wrote key k at revisions ", first, " and ", second,
            ", but a watch or a read from revision ", first, " does not return those writes");
     }
-    if (!std::holds_alternative<kv::Compacted>(node->Execute(kv::Compact{second})) ||
+    if (CommandResultAs<kv::Compacted>(cluster.Execute(node, kv::Compact{second})) == nullptr ||
         !read_first().empty()) {
       Fail("a compaction at revision ", second, " must make revision ", first,
            " unreadable, but failed or had no effect");
@@ -400,28 +412,34 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // Acts as clients that have seen everything the old cluster committed, on any node.
-  void CheckOldClients(StandaloneNode* node) {
-    const kv::CommandResult opened = node->Execute(kv::OpenSession{Seconds(60)});
-    const auto* session = std::get_if<kv::SessionOpened>(&opened);
+  void CheckOldClients(Deployment& cluster, const SimNode& node, Revision recovered) {
+    const server::ReplyResult opened = cluster.Execute(node, kv::OpenSession{Seconds(60)});
+    const auto* session = CommandResultAs<kv::SessionOpened>(opened);
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
       Fail("opening a session ",
            session == nullptr ? "failed" : absl::StrCat("returned ID ", session->session.value),
            ", but must return an ID above ", judge_.canonical().last_index(),
            ", the highest that the old cluster can have used");
     }
-    const std::vector<kv::Command> in_flight = CommandsInFlight();
-    const std::vector<kv::CommandResult> responses = node->Execute(in_flight);
+    const std::vector<server::RequestBody> in_flight = CommandsInFlight();
+    const std::vector<server::ReplyResult> responses = cluster.ExecuteAll(node, in_flight);
     for (std::size_t i = 0; i < responses.size(); ++i) {
-      if (responses[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
+      if (const auto* error = CommandResultAs<kv::CommandError>(responses[i]);
+          error == nullptr || *error != kv::CommandError::kUnknownSession) {
         Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session,
              " of the old cluster, but must reject it as unknown");
       }
     }
-    CheckKeys(node->replica().machine());
+    if (const Revision revision = node.replica().machine().revision(); revision != recovered) {
+      Fail("the commands of old sessions must change no key, but the revision went from ",
+           recovered, " to ", revision);
+    }
 
-    const kv::CommandResult done = node->Execute(kv::Transact{
-        .session = session->session, .sequence = 1, .transaction = kv::PutTransaction("k", "v")});
-    const auto* result = std::get_if<kv::TransactionResult>(&done);
+    const server::ReplyResult done =
+        cluster.Execute(node, kv::Transact{.session = session->session,
+                                           .sequence = 1,
+                                           .transaction = kv::PutTransaction("k", "v")});
+    const auto* result = CommandResultAs<kv::TransactionResult>(done);
     if (result == nullptr || result->revision <= judge_.reference().revision()) {
       Fail("the first write ",
            result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
@@ -431,8 +449,8 @@ class RecoveryDrill : public DrillMachine {
 
   // Returns the commands that clients may still retry in their old sessions: recently committed ones, which this node
   // may lack, and for each session one that the old cluster never received.
-  std::vector<kv::Command> CommandsInFlight() const {
-    std::vector<kv::Command> commands;
+  std::vector<server::RequestBody> CommandsInFlight() const {
+    std::vector<server::RequestBody> commands;
     std::set<SessionId> sessions;
     for (const kv::SessionRow& session : old_contents_.sessions) {
       sessions.insert(session.id);
@@ -465,7 +483,7 @@ class RecoveryDrill : public DrillMachine {
 
   const storage::Identity identity_;
   const NodeId node_;
-  const Settings& settings_;
+  const Plan& plan_;
   const Judge& judge_;
   Random salvage_random_;
   server::Settings flags_;                        // for the recovered node
@@ -479,9 +497,9 @@ class RecoveryDrill : public DrillMachine {
 
 }  // namespace
 
-bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
                       const Judge& judge, Random random) {
-  return RecoveryDrill(identity, disk, settings, judge, random).Run();
+  return RecoveryDrill(identity, disk, plan, judge, random).Run();
 }
 
 }  // namespace lockstep::sim

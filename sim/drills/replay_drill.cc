@@ -55,14 +55,18 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
 }  // namespace
 
 void RunReplayDrill(Random random) {
-  Deployment deployment(random.Child(0), /*verifies_peers=*/false, /*work_unit=*/Microseconds(200));
   const std::size_t members = random.Chance(1, 3) ? 1 : 3;
+  Settings settings = DeploymentSettings(members, members);
+  settings.auth = 2;             // no peer certificates
+  settings.delay_spread_us = 0;  // or a forwarded write may have an unknown outcome
+  settings.work_unit_ns = 200'000;
+  Deployment deployment(settings, random.Child(0));
   deployment.Note("enable authentication on ", members, " members; kill all");
   for (std::size_t i = 0; i < members; ++i) {
     server::Settings flags = deployment.EtcdFlags(i, members);
     flags.core.slice_units = 1;  // for a long replay
     flags.auth_token_ttl = Seconds(1);
-    deployment.Node(i).Start(flags);
+    deployment.Start(deployment.Node(i), flags);
   }
   for (std::int64_t writes = random.Between(10, 30); writes > 0; --writes) {
     if (!deployment.Await(Seconds(30), [&] { return deployment.Put(deployment.Node(0), "v"); })) {
@@ -78,8 +82,8 @@ void RunReplayDrill(Random random) {
 
   const std::size_t first = random.Below(members);
   for (std::size_t i = 0; i < members; ++i) {
-    DeployedNode& node = deployment.Node((first + i) % members);
-    node.Restart();
+    SimNode& node = deployment.Node((first + i) % members);
+    deployment.Start(node, node.flags());
     if (members > 1 && i == 0) {
       RequireDenial(deployment, node.addresses().client, "Members", v1::MembersRequest());
     }
@@ -91,8 +95,8 @@ void RunReplayDrill(Random random) {
   for (int polls = 0; polls < 20'000; ++polls) {
     deployment.RunFor(Milliseconds(1));
     for (std::size_t i = 0; i < members; ++i) {
-      const DeployedNode& node = deployment.Node(i);
-      if (node.has_replica() && node.replica().node().role() == Role::kLeader &&
+      const SimNode& node = deployment.Node(i);
+      if (node.running() && node.replica().node().role() == Role::kLeader &&
           node.replica().node().commit_index() == node.replica().node().log().last_index()) {
         return RequireDenial(deployment, node.addresses().peer, "UpdateMember", change);
       }

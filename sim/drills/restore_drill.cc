@@ -18,7 +18,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/base/buggify.h"
-#include "core/kv/command/requests.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "server/node/datadir/directory.h"
@@ -29,8 +28,9 @@
 #include "server/node/etcd_files/records.h"
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
-#include "sim/drills/drill_machine.h"
+#include "sim/drills/deployment.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "storage/node_store.h"
 #include "storage/snapshot/state_reader.h"
 #include "storage/status.h"
@@ -63,13 +63,12 @@ absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_b
   return database;
 }
 
-class RestoreDrill : public DrillMachine {
+class RestoreDrill : public OfflineDrill {
  public:
-  RestoreDrill(const std::string& snapshot, const Settings& settings, const Judge& judge,
-               Random random)
-      : DrillMachine(std::make_unique<Disk>(), random, FailureOf("backup")),
+  RestoreDrill(const std::string& snapshot, const Plan& plan, const Judge& judge, Random random)
+      : OfflineDrill(Disk(), random, FailureOf("backup")),
         snapshot_(snapshot),
-        settings_(settings),
+        plan_(plan),
         judge_(judge) {}
 
   void Run(Revision at_least) {
@@ -93,12 +92,12 @@ class RestoreDrill : public DrillMachine {
     }
     CutPower(CrashMode::kDropAll);
     CheckDirectory();
-    Started node = StartOrFail("the restored node", flags_);
+    OpenedNode node = StartOrFail("the restored node", flags_);
     CheckData(node);
     if (random().Chance(1, 3)) {
       CompareOrigins(std::move(buckets), node.files.stored.image.membership.membership.origin);
-    } else if (options_.members.members.size() == 1) {
-      Serve(std::move(node));
+    } else {
+      Serve();
     }
   }
 
@@ -109,8 +108,8 @@ class RestoreDrill : public DrillMachine {
       Fail("the snapshot is at index ", index, ", but the highest committed index is ",
            judge_.canonical().last_index());
     }
-    model_.SetBounds(ReplicaConfigOf(settings_, NodeId{1}).bounds);
-    model_.Host(StateMachineOf(settings_));
+    model_.SetBounds(ReplicaConfigOf(plan_.settings, NodeId{1}).bounds);
+    model_.Host(StateMachineOf(plan_.settings));
     while (model_.last_index() < index) {
       model_.Apply(judge_.canonical().At(model_.last_index().Next()).entry);
     }
@@ -152,7 +151,7 @@ class RestoreDrill : public DrillMachine {
     disk().SetUser(options_.inherits_owner ? server::FileOwner() : kServiceUser);
   }
 
-  absl::Status Restore(DrillMachine& machine, const server::RestoreOptions& options) {
+  absl::Status Restore(OfflineDrill& machine, const server::RestoreOptions& options) {
     const std::unique_ptr<server::DirectoryLock> lock =
         options.caller_holds_lock ? machine.files().TryLockDirectory(options.data_dir) : nullptr;
     LOCKSTEP_ASSIGN_OR_RETURN(reported_,
@@ -160,7 +159,7 @@ class RestoreDrill : public DrillMachine {
     return absl::OkStatus();
   }
 
-  absl::Status RunRestore(DrillMachine& machine, std::string file,
+  absl::Status RunRestore(OfflineDrill& machine, std::string file,
                           const server::RestoreOptions& options) {
     machine.disk().Replace(kSnapshotFile, std::move(file));
     return machine.RunCommand([&] { return Restore(machine, options); });
@@ -200,7 +199,7 @@ class RestoreDrill : public DrillMachine {
       const auto within = static_cast<std::uint64_t>(Pick(random(), {16, 48, 400}));
       FlipRandomBit(file[page * kPageBytes + random().Below(within)]);
     }
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     server::RestoreOptions options = options_;
     options.checks_hash = false;
     const absl::Status status = RunRestore(*fork, std::move(file), options);
@@ -229,14 +228,14 @@ class RestoreDrill : public DrillMachine {
 
   // A supervisor starts the node after an interrupted restore.
   void CheckEarlyStart() {
-    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::unique_ptr<OfflineDrill> fork = Fork();
     const std::vector<std::string> entries = fork->NamesIn(options_.data_dir);
     if (entries.size() == (has_other_file_ ? 1 : 0)) {
       return;  // the restore has left no trace: this would be an ordinary first start
     }
     const std::filesystem::path marker = options_.data_dir / "restored.new";
     const absl::StatusOr<std::vector<std::string>> written = fork->files().ListDirectory(marker);
-    std::optional<Started> node = fork->StartWithEachStatFailing(flags_);
+    std::optional<OpenedNode> node = fork->StartWithEachStatFailing(flags_);
     // A power cut between two starts may lose an unsynced marker, the only sign of the restore.
     const bool has_lost_trace = entries.size() == (has_other_file_ ? 2 : 1) && written.ok() &&
                                 written->empty() && !server::MayExist(fork->files(), marker);
@@ -324,7 +323,7 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  void CheckData(Started& node) {
+  void CheckData(OpenedNode& node) {
     const kv::Machine* const data = node.data();
     if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
       Fail("the restored node started ",
@@ -428,14 +427,10 @@ class RestoreDrill : public DrillMachine {
       buckets[etcd_files::kLeaseBucket][etcd_files::BigEndian(lease.value)] =
           etcd_files::LeaseRecord(lease, Seconds(5));
     }
-    DrillMachine other(std::make_unique<Disk>(), Random(random().Next()), FailureOf("backup"),
-                       "drill-other");
-    server::RestoreOptions options = options_;
-    options.identity.node = options.members.members.rbegin()->first;
-    options.caller_holds_lock = false;
-    other.Check(RunRestore(other, WithHash(server::bolt::BytesOf(buckets)), options));
+    const std::unique_ptr<OfflineDrill> other = RestoreOtherMember(
+        options_.members.members.rbegin()->first, WithHash(server::bolt::BytesOf(buckets)));
     const std::optional<server::MemberFile> known = server::ParseMemberFile(
-        other.disk().Content((options.data_dir / server::kMemberFileName).string()));
+        other->disk().Content((options_.data_dir / server::kMemberFileName).string()));
     if (!known) {
       Fail("the restore of a second member must write the file 'members', but left no valid one");
     } else if (differs && known->membership.origin == origin) {
@@ -447,22 +442,48 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  void Serve(Started started) {
-    StandaloneNode node = RunAsLeader(std::move(started), settings_);
-    const Index begin = node.replica().machine().applied_index();
-    node.RunUntil([&] { return node.replica().machine().applied_index() > begin; });
-    const kv::CommandResult done =
-        node.Execute(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
-    const auto* result = std::get_if<kv::TransactionResult>(&done);
-    if (result == nullptr || result->revision != ExpectedRevision().Next()) {
-      Fail("the first write after the restore ",
-           result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-           ", but must get revision ", ExpectedRevision().Next());
+  // Restores the other members too, or lets machines join a single one.
+  void Serve() {
+    const std::size_t members = flags_.members.size();
+    const std::size_t machines = members > 1 || random().Chance(1, 4) ? 3 : 1;
+    Settings settings = DeploymentSettings(members, machines);
+    settings.application = plan_.settings.application;
+    Deployment cluster(settings, Random(random().Next()));
+    cluster.Note("restore ", members, " members");
+    const SimNode& node = cluster.StartOn(disk(), flags_, flags_.node_id.value - 1);
+    for (const auto& [id, member] : flags_.members) {
+      if (id != flags_.node_id) {
+        server::Settings flags = flags_;
+        flags.node_id = id;
+        cluster.StartOn(RestoreOtherMember(id, snapshot_)->disk(), flags, id.value - 1);
+      }
+    }
+    if (members == 1) {
+      cluster.AwaitLeadership("backup", node);
+      if (const Revision first = cluster.PutAsMember(node, "k", "v");
+          first != ExpectedRevision().Next()) {
+        Fail("the first write after the restore ",
+             first == Revision() ? "failed" : Sentence("got revision ", first),
+             ", but must get revision ", ExpectedRevision().Next());
+      }
+    }
+    if (machines > 1) {
+      cluster.CheckReplication("backup", plan_);
     }
   }
 
+  std::unique_ptr<OfflineDrill> RestoreOtherMember(NodeId id, std::string file) {
+    auto other =
+        std::make_unique<OfflineDrill>(Disk(), Random(random().Next()), FailureOf("backup"));
+    server::RestoreOptions options = options_;
+    options.identity.node = id;
+    options.caller_holds_lock = false;
+    other->Check(RunRestore(*other, std::move(file), options));
+    return other;
+  }
+
   const std::string& snapshot_;
-  const Settings& settings_;
+  const Plan& plan_;
   const Judge& judge_;
   Reference model_;  // at the snapshot's index
   server::Settings flags_;
@@ -475,7 +496,7 @@ class RestoreDrill : public DrillMachine {
 
 std::optional<std::string> RunBackupDrill(const storage::Identity& identity, const Disk& disk,
                                           const Judge& judge, Random random) {
-  DrillMachine machine(disk.Clone(), random, FailureOf("backup"));
+  OfflineDrill machine(disk, random, FailureOf("backup"));
   const absl::StatusOr<storage::NodeStore> store = machine.OpenStore("", identity);
   if (!store.ok() || disk.may_have_forgotten()) {
     return std::nullopt;  // the node's own starts check this case
@@ -496,7 +517,23 @@ std::optional<std::string> RunBackupDrill(const storage::Identity& identity, con
   return WithHash(machine.Check(std::move(database)));
 }
 
-bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,
+bool RunCorruptRestoreDrill(const std::string& snapshot, Random random) {
+  if (WithHash(snapshot.substr(0, snapshot.size() - server::Sha256::kBytes)) == snapshot) {
+    return false;
+  }
+  OfflineDrill machine(Disk(), random, FailureOf("backup"));
+  machine.disk().Replace(kSnapshotFile, snapshot);
+  const server::Settings flags = FlagsOf("/data", kRestoredCluster, NodeId{1});
+  const server::RestoreOptions options{.data_dir = flags.data_dir,
+                                       .identity = {flags.cluster_id(), flags.node_id},
+                                       .members = flags.initial_membership()};
+  if (server::RestoreFromEtcd(machine.host(), kSnapshotFile, options).ok()) {
+    machine.Fail("a backup that does not match its hash was restored, but must be refused");
+  }
+  return true;
+}
+
+bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Plan& plan,
                      const Judge& judge, Random random) {
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
     return false;
@@ -505,7 +542,7 @@ bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Setti
   const absl::Cleanup resume = [outer = std::exchange(current_buggifier, nullptr)] {
     current_buggifier = outer;
   };
-  RestoreDrill(snapshot, settings, judge, random).Run(at_least);
+  RestoreDrill(snapshot, plan, judge, random).Run(at_least);
   return true;
 }
 

@@ -15,8 +15,8 @@
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/recovered_state.h"
 #include "server/node/base/settings.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
 #include "storage/node_store.h"
 #include "storage/sqlite/sqlite.h"
@@ -24,13 +24,12 @@
 namespace lockstep::sim {
 namespace {
 
-class SalvageDrill : public DrillMachine {
+class SalvageDrill : public OfflineDrill {
  public:
   SalvageDrill(const storage::Identity& identity, const Disk& disk, server::RecoverOptions options,
                Random random)
-      : DrillMachine(disk.Clone(), random,
-                     FailureOf("recovery", "with a flipped bit in the state.db", identity.node),
-                     "salvage"),
+      : OfflineDrill(disk, random,
+                     FailureOf("recovery", "with a flipped bit in the state.db", identity.node)),
         identity_(identity),
         options_(std::move(options)),
         state_path_((options_.data_dir / "state.db").string()) {}

@@ -13,8 +13,8 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine.h"
 #include "sim/disk/remains.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 #include "storage/node_store.h"
 #include "storage/snapshot/state_reader.h"
 #include "storage/store_disk.h"
@@ -38,10 +38,10 @@ class MeasuredStore final : public storage::StoreDisk {
   const sim::Disk& disk_;
 };
 
-class SpaceDrill : public DrillMachine {
+class SpaceDrill : public OfflineDrill {
  public:
   SpaceDrill(Random random, Property property)
-      : DrillMachine(std::make_unique<Disk>(), random, FailureOf(property)) {}
+      : OfflineDrill(Disk(), random, FailureOf(property)) {}
 
   void Run() {
     storage::NodeStore databases = Check(Open());

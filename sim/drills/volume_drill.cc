@@ -27,8 +27,8 @@
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
 #include "sim/drills/deployment.h"
-#include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/drills/offline_drill.h"
 
 namespace lockstep::sim {
 namespace {
@@ -39,22 +39,54 @@ using Volumes = std::vector<std::unique_ptr<Disk>>;
 constexpr Property kOneClusterServes = "cluster-identity";
 constexpr char kVolumeBackups[] = "/backups";
 constexpr char kVolumeState[] = "/data/state.db";
-constexpr std::size_t kReplicasMax = 5;
 constexpr Duration kSettlesWithin = Seconds(40);
 constexpr Duration kObservation = Seconds(8);
 
-class VolumeDrill : public Deployment {
+// Whether the node refuses clients because another cluster expects a member at its address.
+bool IsClaimed(const SimNode& node) {
+  return node.running() && node.services().context().directory->is_claimed();
+}
+
+bool WasExpelled(const SimNode& node) {
+  return node.last_exit().code == server::ExitCode::kExpelled;
+}
+
+std::string MembersKnownTo(const SimNode& node) {
+  if (!node.running()) {
+    return " are unknown";
+  }
+  std::string text;
+  for (const auto& [id, member] : RaftOf(node).membership().membership.members) {
+    absl::StrAppend(&text, " ", id.value, "=", member.peer_address,
+                    member.voter ? "" : " (learner)");
+  }
+  return text;
+}
+
+// The random choices of a VolumeDrill, and the cluster that it begins with.
+class VolumeScenario {
+ protected:
+  explicit VolumeScenario(const Random& random)
+      : random_(random), spelling_(random.Child(2)), network_faults_(random.Child(3)) {}
+
+  Random random_;
+  Random spelling_;
+  Random network_faults_;
+  const bool uses_names_ = spelling_.Chance(1, 2);
+  const bool uses_chart_ = random_.Chance(2, 3);
+  // Without auto-move off and join.
+  const bool is_chart_of_release_03_ = uses_chart_ && random_.Chance(1, 2);
+  const bool has_backups_ = random_.Chance(1, 2);
+  std::size_t size_ = random_.Chance(1, 2) ? 1 : 3;
+};
+
+class VolumeDrill : private VolumeScenario, public Deployment {
  public:
-  VolumeDrill(const Random& random, ProbeCounts& probes)
-      : Deployment(random.Child(1), /*verifies_peers=*/true),
-        random_(random.Child(0)),
-        spelling_(random.Child(0).Child(2)),
+  VolumeDrill(const Plan& plan, const Random& random, ProbeCounts& probes)
+      : VolumeScenario(random.Child(0)),
+        Deployment(DeploymentSettings(size_, 2 * kMachinesPerSite), random.Child(1)),
+        run_plan_(plan),
         probes_(probes),
-        uses_names_(spelling_.Chance(1, 2)),
-        uses_chart_(random_.Chance(2, 3)),
-        is_chart_of_release_03_(uses_chart_ && random_.Chance(1, 2)),
-        has_backups_(random_.Chance(1, 2)),
-        size_(random_.Chance(1, 2) ? 1 : 3),
         listed_(size_) {}
 
   void Run() {
@@ -64,8 +96,9 @@ class VolumeDrill : public Deployment {
                                  : "etcd's flags",
          has_backups_ ? " and backups" : "", uses_names_ ? " and host names" : "");
     for (std::size_t i = 0; i < size_; ++i) {
-      Node(i).Start(Flags(i));
+      Start(Node(i), Flags(i));
     }
+    MaybeDisturbNetwork();
     Write();
     AwaitHealthy();
     SaveVolumes();
@@ -156,7 +189,7 @@ class VolumeDrill : public Deployment {
 
   void Restart(const Subset& machines) {
     for (const std::size_t i : machines) {
-      Node(i).Start(uses_chart_ ? Flags(i) : Node(i).flags());
+      Start(Node(i), uses_chart_ ? Flags(i) : Node(i).flags());
     }
   }
 
@@ -166,6 +199,12 @@ class VolumeDrill : public Deployment {
       copies.push_back(Node(i).disk().Clone());
     }
     return copies;
+  }
+
+  void MaybeDisturbNetwork() {
+    if (size_ > 1 && network_faults_.Chance(1, 2)) {
+      DisturbNetwork(run_plan_);
+    }
   }
 
   bool LeavesQuorum(const Subset& harmed) const { return 2 * harmed.size() < size_; }
@@ -179,7 +218,7 @@ class VolumeDrill : public Deployment {
   }
 
   bool Grow() {
-    const std::size_t size = std::min(size_ + 2, kReplicasMax);
+    const std::size_t size = std::min(size_ + 2, kMachinesPerSite);
     const bool updates_flags = uses_chart_ && random_.Chance(1, 3);  // kubectl scale does not
     Note("grow to ", size, updates_flags ? " with new flags" : "");
     listed_ = updates_flags ? size : listed_;
@@ -189,6 +228,7 @@ class VolumeDrill : public Deployment {
         AwaitHealthy();
       }
     }
+    MaybeDisturbNetwork();
     AwaitHealthy();
     if (updates_flags) {
       RestartEach(Duration());
@@ -212,7 +252,7 @@ class VolumeDrill : public Deployment {
       flags.etcd = EtcdFlags(number, number + 1).etcd;
       flags.etcd->joins = true;
     }
-    Node(number).Start(flags);
+    Start(Node(number), flags);
   }
 
   bool Shrink() {
@@ -220,7 +260,7 @@ class VolumeDrill : public Deployment {
       return true;
     }
     Note("shrink to ", size_ - 1);
-    DeployedNode& last = Node(size_ - 1);
+    SimNode& last = Node(size_ - 1);
     v1::LeaveClusterRequest request;
     request.set_node_id(last.config().raft.id.value);
     const auto has_left = [&] {
@@ -229,7 +269,7 @@ class VolumeDrill : public Deployment {
                                   request)
             .IgnoreError();  // only the leader accepts it
       }
-      return last.last_exit() && last.last_exit()->code == server::ExitCode::kExpelled;
+      return WasExpelled(last);
     };
     if (!Await(kSettlesWithin, has_left)) {
       Fail(kOneClusterServes, "the removed member should have exited, but has not");
@@ -251,7 +291,7 @@ class VolumeDrill : public Deployment {
       server::Settings flags = uses_chart_ ? Flags(i) : Node(i).flags();
       Node(i).Kill();
       RunFor(downtime);
-      Node(i).Start(flags);
+      Start(Node(i), flags);
       AwaitHealthy();
     }
   }
@@ -267,19 +307,20 @@ class VolumeDrill : public Deployment {
     const Subset stopped = stops_all ? AllBut({}) : Subset();
     Kill(stopped);
     for (const std::size_t i : copies) {
-      DeployedNode& copy = *copies_.emplace_back(&Node(i, 1));
-      copy.disk().CopyFilesOf(*saved_[i]);
+      SimNode& copy = *copies_.emplace_back(&Node(i, 1));
+      copy.SetForeignIdentity(true);
+      copy.disk().RevertTo(*saved_[i]);
       if (are_corrupt) {
         CorruptLog(copy);
       }
       server::Settings flags = Flags(i, 1);
       flags.etcd = uses_chart_ ? flags.etcd : EtcdFlags(i, size_, 1).etcd;
-      copy.Start(flags);
+      Start(copy, flags);
     }
     RunFor(Seconds(2));
     Restart(stopped);
     RestartEach(Seconds(6));
-    for (DeployedNode* const copy : std::exchange(copies_, {})) {
+    for (SimNode* const copy : std::exchange(copies_, {})) {
       copy->Kill();
       probes_.Count(Probe::kCopyRefused);
     }
@@ -306,6 +347,11 @@ class VolumeDrill : public Deployment {
     const bool knows_survivor =
         static_cast<std::size_t>(std::distance(lost.begin(), lost.lower_bound(known))) < known;
     const bool may_bootstrap = !has_backups_ && (others_are_down || !knows_survivor);
+    if (!uses_chart_ || may_bootstrap || !LeavesQuorum(lost)) {
+      for (const std::size_t i : lost) {
+        LeaveModel(Node(i));
+      }
+    }
     if (others_are_down) {
       if (may_bootstrap && random_.Chance(1, 2)) {
         // The other nodes return during the bootstrap.
@@ -317,6 +363,10 @@ class VolumeDrill : public Deployment {
     }
     if (!has_survivor && !has_backups_) {
       return false;
+    }
+    // Emptied nodes that are cut off from the others find no sign of their cluster either.
+    if (may_bootstrap || has_backups_ || (uses_chart_ && listed_ == size_)) {
+      MaybeDisturbNetwork();
     }
     if (uses_chart_ && !may_bootstrap && LeavesQuorum(lost)) {
       return AwaitRebuilt(lost);
@@ -341,9 +391,7 @@ class VolumeDrill : public Deployment {
   // Nodes that were rejected during their bootstrap do not finish it when their supervisor restarts them.
   void CheckRejectedNodesStayDown(const Subset& lost) {
     const auto was_rejected = [this](std::size_t i) {
-      const std::optional<server::StartFailure>& exit = Node(i).last_exit();
-      return exit && exit->code == server::ExitCode::kExpelled &&
-             Node(i).disk().Exists(kVolumeState);
+      return WasExpelled(Node(i)) && Node(i).disk().Exists(kVolumeState);
     };
     if (!uses_chart_ && std::ranges::all_of(lost, was_rejected)) {
       Note("stop the others");
@@ -355,12 +403,12 @@ class VolumeDrill : public Deployment {
   // The operator keeps the second cluster. The first one's leaderless nodes must not block it once they are stopped.
   void CheckResumesWithoutSurvivors(const Subset& lost) {
     const std::size_t first = *lost.begin();
-    if (!Node(first).is_claimed()) {
+    if (!IsClaimed(Node(first))) {
       return;
     }
     Note("stop the others");
     Kill(AllBut(lost));
-    if (!Await(Seconds(70), [&] { return !Node(first).is_claimed(); })) {
+    if (!Await(Seconds(70), [&] { return !IsClaimed(Node(first)); })) {
       Fail(kOneClusterServes, "the claim should have expired, but " + Describe(first));
     }
   }
@@ -368,12 +416,20 @@ class VolumeDrill : public Deployment {
   bool RevertVolumes() {
     const Subset reverted = DrawSavedSubset();
     Note("revert {", absl::StrJoin(reverted, " "), "}");
+    const bool was_quorum = 2 * reverted.size() > saved_.size();
+    if (was_quorum || !LeavesQuorum(reverted)) {
+      EndModel();
+    }
     for (const std::size_t i : reverted) {
       Node(i).Kill();
-      Node(i).disk().CopyFilesOf(*saved_[i]);
+      Node(i).disk().RevertTo(*saved_[i]);
     }
     RunFor(Seconds(3));  // the others elect a leader first, if they can
     Restart(reverted);
+    // A minority that is a quorum of its older member list may not yield after a partition (docs/reference/discovery.md).
+    if (!LeavesQuorum(reverted) || !was_quorum) {
+      MaybeDisturbNetwork();
+    }
     Observe(reverted, /*may_bootstrap=*/false);
     // A majority that has lost its votes may repeat a term. Only digests reveal that.
     CheckOneCluster(reverted, /*grace=*/LeavesQuorum(reverted) ? Duration() : Seconds(10));
@@ -394,19 +450,22 @@ class VolumeDrill : public Deployment {
         Write();
       }
       Kill(all);
+      RunFor(Milliseconds(10));  // no message outlasts the change of a volume
       return CopyVolumes();
     };
     Kill(all);
     const Volumes common = CopyVolumes();
     const Volumes first = continue_and_copy(Duration(), 1 + random_.Below(4));
+    EndModel();
     for (const std::size_t i : all) {
-      Node(i).disk().CopyFilesOf(*common[i]);
+      Node(i).disk().RevertTo(*common[i]);
     }
     continue_and_copy(Seconds(random_.Between(0, 5)), 1);
     for (const std::size_t i : abandoned) {
-      Node(i).disk().CopyFilesOf(*first[i]);
+      Node(i).disk().RevertTo(*first[i]);
     }
     Restart(all);
+    MaybeDisturbNetwork();
     Observe(all, /*may_bootstrap=*/false);
     CheckOneCluster(all, /*grace=*/Seconds(10));
   }
@@ -421,8 +480,10 @@ class VolumeDrill : public Deployment {
     Restart(corrupt);
     if (LeavesQuorum(corrupt)) {
       CheckRecoveryDuringRepair(*corrupt.begin());
+      MaybeDisturbNetwork();
       return AwaitRebuilt(corrupt);
     }
+    MaybeDisturbNetwork();
     Observe(corrupt, /*may_bootstrap=*/false);
     for (const std::size_t i : corrupt) {
       if (!Node(i).disk().Exists(kVolumeState)) {
@@ -439,29 +500,32 @@ class VolumeDrill : public Deployment {
     }
     Note("restore a backup on machine 0");
     AwaitBackups();
-    DeployedNode& node = Node(0);
+    SimNode& node = Node(0);
     node.Kill();
+    LeaveModel(node);
     EmptyDataDirectory(0);
     raft::Membership members = raft::MembershipOf({NodeId{1}});
     members.members.at({1}).peer_address = DrawSpelling(node.addresses().peer).ToString();
     members.members.at({1}).client_address = node.addresses().client.ToString();
-    Check(server::RestoreFromEtcd({environment(), node.files()}, *BackupOf(0),
+    Check(server::RestoreFromEtcd({environment(), node.machine().files}, *BackupOf(0),
                                   {.data_dir = kDataDirectory,
                                    .identity = {node.flags().cluster_id(), NodeId{1}},
                                    .members = members})
               .status());
-    node.Restart();
+    Start(node, node.flags());
+    MaybeDisturbNetwork();
     Observe({0}, /*may_bootstrap=*/true);
     CheckOneCluster({0});
     return false;
   }
 
-  static void CorruptLog(DeployedNode& node) {
+  static void CorruptLog(SimNode& node) {
     node.disk().Corrupt("/data/log.db-entries", 0, Corruption::kTruncation);
   }
 
   void EmptyDataDirectory(std::size_t number) {
-    Check(server::RemoveAll(Node(number).files(), kDataDirectory));
+    Check(server::RemoveAll(Node(number).machine().files, kDataDirectory));
+    Node(number).machine().listeners.Notify(&NodeListener::DiskEmptied);
   }
 
   std::optional<std::filesystem::path> BackupOf(std::size_t number) {
@@ -492,9 +556,9 @@ class VolumeDrill : public Deployment {
 
   std::string Describe(std::size_t number) {
     const std::optional<std::string> value = Get(Node(number));
-    const std::optional<server::StartFailure>& exit = Node(number).last_exit();
+    const std::string& exit = Node(number).stop_reason();
     return absl::StrCat("machine ", number, value ? " returns '" + *value + "'" : " does not serve",
-                        exit ? ", and has exited with: " + exit->text : "");
+                        exit.empty() ? "" : ", and has exited with: " + exit);
   }
 
   // The other members may be lost at any moment of a repair. A recovery must then keep the key, or be refused.
@@ -504,7 +568,7 @@ class VolumeDrill : public Deployment {
     options.data_dir = kDataDirectory;
     options.new_cluster_name = "recovered";
     const auto record = [&] {
-      return server::ReadJoinRecord(Node(number).files(), options.data_dir)
+      return server::ReadJoinRecord(Node(number).machine().files, options.data_dir)
           .value_or(std::nullopt)
           .value_or(server::JoinRecord());
     };
@@ -514,7 +578,7 @@ class VolumeDrill : public Deployment {
       RunFor(Milliseconds(1));
     }
     for (int i = 0; i < kCopies; ++i) {
-      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1), FailureOf("join"));
+      OfflineDrill copy(Node(number).disk(), random_.Child(1), FailureOf("join"));
       if (const auto plan = server::PlanRecovery(copy.files(), options);
           plan.ok() && plan->keys == 0) {
         Fail("join", "a recovery from machine ", number,
@@ -527,12 +591,11 @@ class VolumeDrill : public Deployment {
   // Checks the invariants that hold at all times.
   void CheckIntact(const Subset& harmed) {
     for (std::size_t i = 0; i < size_; ++i) {
-      const std::optional<server::StartFailure>& exit = Node(i).last_exit();
-      if (!harmed.contains(i) && exit && exit->code == server::ExitCode::kExpelled) {
+      if (!harmed.contains(i) && WasExpelled(Node(i))) {
         Fail("cluster-identity", Describe(i) + ", but its volume is intact");
       }
     }
-    for (const DeployedNode* const copy : copies_) {
+    for (const SimNode* const copy : copies_) {
       if (Get(*copy)) {
         Fail(kOneClusterServes, "the node at ", copy->addresses().peer.ToString(),
              " serves, but its volume is a copy");
@@ -571,7 +634,9 @@ class VolumeDrill : public Deployment {
             return IsHealthy(i);
           })) {
         Fail(kOneClusterServes, "all ", size_, " should be voters at their addresses with '",
-             value_, "', but ", Describe(i));
+             value_, "', but ", Describe(i), ". It has the address ",
+             Node(i).flags().advertised_peer_address().ToString(), ", and the members",
+             MembersKnownTo(Node(i)));
       }
     }
   }
@@ -579,7 +644,7 @@ class VolumeDrill : public Deployment {
   bool AwaitRebuilt(const Subset& harmed) {
     AwaitHealthy(harmed);
     for (const std::size_t i : harmed) {
-      Node(i).Restart();  // clears its last exit
+      Start(Node(i), Node(i).flags());  // clears its last exit
       probes_.Count(Probe::kVolumeRebuilt);
     }
     Write();
@@ -612,7 +677,7 @@ class VolumeDrill : public Deployment {
       }
       if (value && !first) {
         first = i;
-      } else if (!value && Node(i).is_claimed()) {
+      } else if (!value && IsClaimed(Node(i))) {
         probes_.Count(Probe::kSecondClusterYielded);
       }
     }
@@ -629,28 +694,22 @@ class VolumeDrill : public Deployment {
     }
   }
 
-  Random random_;
-  Random spelling_;
+  const Plan& run_plan_;
   ProbeCounts& probes_;
-  const bool uses_names_;
-  const bool uses_chart_;
-  const bool is_chart_of_release_03_;  // without auto-move off and join
-  const bool has_backups_;
-  std::size_t size_;
   std::size_t listed_;  // number of machines in the flags
   std::uint64_t writes_ = 0;
   std::string value_;  // last value written
   Volumes saved_;
-  std::vector<DeployedNode*> copies_;  // currently running
+  std::vector<SimNode*> copies_;  // currently running
 };
 
 }  // namespace
 
-void RunVolumeDrill(Random random, ProbeCounts& probes) {
-  // A deployment costs a twentieth of a run, and some sequences of accidents occur only once in 200 deployments.
+void RunVolumeDrill(const Plan& plan, Random random, ProbeCounts& probes) {
+  // Some sequences of accidents occur only once in 200 deployments.
   constexpr std::uint64_t kDeployments = 10;
   for (std::uint64_t i = 0; i < kDeployments; ++i) {
-    VolumeDrill(i == 0 ? random : random.Child(i + 1), probes).Run();
+    VolumeDrill(plan, i == 0 ? random : random.Child(i + 1), probes).Run();
   }
 }
 

@@ -107,16 +107,17 @@ bool MayRestartEmpty(const Targets& targets, NodeId id) {
       std::ranges::count_if(nodes, [](const auto& each) { return each->has_foreign_identity(); });
   return 2 * (others + 1) < targets.plan.settings.nodes - targets.plan.settings.spares &&
          std::ranges::all_of(nodes, [&](const auto& each) {
-           return each->id() == id || each->given_up() || targets.judge.Knows(each->id(), id);
+           return each->id() == id || each->id() == NodeId() || each->given_up() ||
+                  targets.judge.Knows(each->id(), id);
          });
 }
 
 // Whether the bootstrap is committed, and the cluster lists the node at its current address.
 bool MayAutoJoin(const Targets& targets, const SimNode& node) {
   const Settings& settings = targets.plan.settings;
-  return settings.repair != 0 && settings.upgrade == 0 && settings.bootstrap != kBootstrapAsEtcd &&
-         node.running() && !node.has_foreign_identity() && !node.has_moved() &&
-         targets.judge.canonical().last_index() > Index();
+  return settings.repair != 0 && settings.nodes > 1 && settings.upgrade == 0 &&
+         settings.bootstrap != kBootstrapAsEtcd && node.running() && !node.has_foreign_identity() &&
+         !node.has_moved() && targets.judge.canonical().last_index() > Index();
 }
 
 void PutForeignLog(ActiveFault& active) {
@@ -323,11 +324,7 @@ std::vector<FaultRow> DiskFaults() {
        .corrupts_files = true,
        .begin =
            [](ActiveFault& active) {
-             // The bootstrap state has no checksum.
-             const SimNode& node = active.node();
-             const bool is_spared =
-                 node.awaits_id() || (node.flags().bootstraps() && !node.has_started());
-             if (!is_spared && active.node().disk().FlipBitAt(active.Count())) {
+             if (active.node().disk().FlipBitAt(active.Count())) {
                active.targets.probes.Count(Probe::kBitRotted);
              }
            }},
@@ -383,14 +380,14 @@ std::vector<FaultRow> DiskFaults() {
        .corrupts_files = true,
        .begin =
            [](ActiveFault& active) {
-             if (MayRestartEmpty(active.targets, active.id)) {
+             if (MayRestartEmpty(active.targets, active.node().id())) {
                active.Crash(&SimNode::WipeAndStartFresh);
              }
            }},
       {.kind = FaultKind::kLoseVolume,
        .name = "lose-volume",
-       .help = "A wipe, after which the node starts with `auto-join` and replaces itself under the "
-               "ID of a spare. Needs `repair`.",
+       .help = "A wipe, after which the node starts with `auto-join` and replaces itself under a "
+               "new ID. Needs `repair`.",
        .lasts = true,
        .corrupts_files = true,
        .only_in_scenarios = true,

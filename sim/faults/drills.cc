@@ -18,26 +18,30 @@ Random RandomOf(const ActiveFault& active) {
 }
 
 storage::Identity IdentityOf(const ActiveFault& active) {
-  return {active.node().config().raft.cluster, active.id};
+  return {active.node().config().raft.cluster, active.node().id()};
+}
+
+bool HasMemberFiles(const SimNode& node) {
+  return node.id() != NodeId() && !node.has_foreign_identity();
 }
 
 void RecoverCopy(ActiveFault& active) {
   const Targets& targets = active.targets;
-  if (!active.node().has_foreign_identity() &&
-      RunRecoveryDrill(IdentityOf(active), active.node().disk(), targets.plan.settings,
-                       targets.judge, RandomOf(active))) {
+  if (HasMemberFiles(active.node()) &&
+      RunRecoveryDrill(IdentityOf(active), active.node().disk(), targets.plan, targets.judge,
+                       RandomOf(active))) {
     targets.probes.Count(Probe::kRecovered);
   }
 }
 
 void BackUpAndRestore(ActiveFault& active) {
   const Targets& targets = active.targets;
-  if (active.node().has_foreign_identity()) {
+  if (!HasMemberFiles(active.node())) {
     return;
   }
   const std::optional<std::string> snapshot = RunBackupDrill(
       IdentityOf(active), active.node().disk(), targets.judge, RandomOf(active).Child(0));
-  if (snapshot && RunRestoreDrill(*snapshot, Revision(), targets.plan.settings, targets.judge,
+  if (snapshot && RunRestoreDrill(*snapshot, Revision(), targets.plan, targets.judge,
                                   RandomOf(active).Child(1))) {
     targets.probes.Count(Probe::kRestored);
   }
@@ -112,7 +116,9 @@ std::vector<FaultRow> DrillFaults() {
           "an operator copies, loses, corrupts and restores volumes of a cluster with the Helm "
           "chart's flags or etcd's, and changes its size.",
           false, "variant",
-          [](ActiveFault& active) { RunVolumeDrill(RandomOf(active), active.targets.probes); }),
+          [](ActiveFault& active) {
+            RunVolumeDrill(active.targets.plan, RandomOf(active), active.targets.probes);
+          }),
       DrillRow(FaultKind::kAnonymousReplay, "anonymous-replay",
                "a client without credentials calls the members of a cluster with authentication "
                "while they replay their logs.",

@@ -34,7 +34,7 @@ NodeId LeaderOf(const Nodes& nodes) {
     if (node->running() && !node->has_foreign_identity() &&
         node->replica().node().role() == Role::kLeader &&
         node->replica().node().current_term() > term) {
-      leader = node->id();
+      leader = node->number();
       term = node->replica().node().current_term();
     }
   }
@@ -70,6 +70,13 @@ std::vector<FaultKind> Nemesis::BegunKinds() const {
     }
   }
   return kinds;
+}
+
+bool Nemesis::HasCorrupted(NodeId machine) const {
+  return std::ranges::any_of(faults_, [machine](const ActiveFault& active) {
+    const FaultRow& row = RowOf(active.fault.kind);
+    return active.id == machine && (row.corrupts_files || row.is_beyond_model);
+  });
 }
 
 std::size_t Nemesis::Begin(const Fault& fault) {
@@ -209,7 +216,7 @@ bool Nemesis::IsKeptDown(NodeId id) const {
 
 void Nemesis::StartAll() {
   for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
-    if (node->may_start() && !IsKeptDown(node->id())) {
+    if (node->may_start() && !IsKeptDown(node->number())) {
       node->Start();
     }
   }
@@ -221,11 +228,11 @@ void Nemesis::StartAll() {
 void Nemesis::ApplyPendingCrashes() {
   for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
     if (node->crash_is_due()) {
-      Crash(*node, downtime(node->id()));
+      Crash(*node, downtime(node->number()));
     } else if (NeedsUpgrade(*node)) {
       Upgrade(*node);
     }
-    if (node->restart_count() != 0 && upgrades_.erase(node->id()) != 0) {
+    if (node->restart_count() != 0 && upgrades_.erase(node->number()) != 0) {
       fault_free_.EndDisturbance(targets_.scheduler.now());
     }
   }
@@ -243,7 +250,7 @@ bool Nemesis::NeedsUpgrade(const SimNode& node) const {
 void Nemesis::Upgrade(SimNode& node) {
   const SimTime later =
       targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
-  const auto [due, is_new] = upgrades_.emplace(node.id(), later);
+  const auto [due, is_new] = upgrades_.emplace(node.number(), later);
   if (is_new) {
     fault_free_.BeginDisturbance();
   }
@@ -264,14 +271,7 @@ void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
     targets_.probes.Count(Probe::kWholeClusterDown);
   }
   targets_.scheduler.After(healed_ ? pause : down, EventKind::kRestart,
-                           static_cast<std::uint16_t>(node.id().value), node.restart_count());
-  if (node.successor() != NodeId()) {
-    SimNode& successor = *targets_.nodes[node.successor().value - 1];
-    successor.InheritMachine(node);
-    targets_.scheduler.After({}, EventKind::kRestart,
-                             static_cast<std::uint16_t>(successor.id().value),
-                             successor.restart_count());
-  }
+                           static_cast<std::uint16_t>(node.number().value), node.restart_count());
 }
 
 void Nemesis::CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*how)()) {
@@ -282,16 +282,16 @@ void Nemesis::CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*h
 
 void Nemesis::Restart(const Event& event) {
   SimNode& target = *targets_.nodes[std::size_t{event.target} - 1];
-  if (target.may_start() && target.restart_count() == event.life && !IsKeptDown(target.id())) {
+  if (target.may_start() && target.restart_count() == event.life && !IsKeptDown(target.number())) {
     target.Start();
   }
 }
 
 // ---- Triggers
 
-void Triggers::BeforeInput(const SimNode& node, Instant) { active_ = node.id(); }
+void Triggers::BeforeInput(const SimNode& node, Instant) { active_ = node.number(); }
 
-void Triggers::Stops(const SimNode& node, bool) { active_ = node.id(); }
+void Triggers::Stops(const SimNode& node, bool) { active_ = node.number(); }
 
 std::vector<Fault> Triggers::TakeDue() {
   const NodeId active = std::exchange(active_, NodeId());

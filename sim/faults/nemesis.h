@@ -31,7 +31,7 @@
 
 namespace lockstep::sim {
 
-// Returns the running leader with the highest term, or 0 if there is none.
+// Returns the machine of the running leader with the highest term, or 0 if there is none.
 NodeId LeaderOf(const Nodes& nodes);
 
 class Program;
@@ -75,9 +75,9 @@ struct ActiveFault {
   const Targets& targets;
   const Fault fault;
   const std::size_t number;  // index among the run's faults
-  NodeId id{};               // target node, or 0
+  NodeId id{};               // the number of the target machine, or 0
   bool ended = false;
-  std::vector<std::pair<NodeId, NodeId>> cuts{};  // links that this fault has cut
+  bool affects_links = false;  // a flapping link alternates
   struct DiskCopy {
     std::unique_ptr<Disk> disk;
     std::uint32_t restart_count = 0;
@@ -119,6 +119,9 @@ class Nemesis {
 
   // Returns the kinds of all faults that have begun, in order, except those that found no target.
   std::vector<FaultKind> BegunKinds() const;
+
+  // Whether a fault that may corrupt or lose files has hit the machine.
+  bool HasCorrupted(NodeId machine) const;
 
   // The node restarts after `downtime`.
   void Crash(SimNode& node, Duration downtime, void (SimNode::*how)() = &SimNode::Crash);

@@ -1,92 +1,51 @@
 // Faults of the network between nodes: partitions of every shape, and links that are slow, narrow,
 // lossy or clogged.
 
-#include <cstddef>
-#include <memory>
+#include <bit>
+#include <utility>
 
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
+#include "sim/machine/link_faults.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
 namespace {
 
-void Cut(ActiveFault& active, NodeId from, NodeId to) {
-  if (from != to) {
-    active.targets.network.Cut(from, to);
-    active.cuts.emplace_back(from, to);
+void SetLinks(ActiveFault& active, bool are_faulty) {
+  if (std::exchange(active.affects_links, are_faulty) != are_faulty) {
+    SetLinkFault(active.targets.network, active.fault, active.id, are_faulty);
   }
 }
 
-void RestoreLinks(ActiveFault& active) {
-  for (const auto& [from, to] : active.cuts) {
-    active.targets.network.Mend(from, to);
-  }
-  active.cuts.clear();
-}
+void BreakLinks(ActiveFault& active) { SetLinks(active, true); }
+void RestoreLinks(ActiveFault& active) { SetLinks(active, false); }
 
-void CutLink(ActiveFault& active) {
-  Cut(active, active.id, NodeId{active.fault.peer});
-  Cut(active, NodeId{active.fault.peer}, active.id);
-}
-
-// Cuts the links from `group` to all other nodes, and the reverse links if `both_ways`. Returns the group's size.
-std::size_t CutGroup(ActiveFault& active, std::uint64_t group, bool both_ways) {
-  const Nodes& nodes = active.targets.nodes;
-  const auto is_inside = [group](std::size_t index) { return (group >> index & 1) != 0; };
-  std::size_t inside = 0;
-  for (std::size_t i = 0; i < nodes.size(); ++i) {
-    inside += is_inside(i) ? 1 : 0;
-    for (std::size_t j = 0; j < nodes.size(); ++j) {
-      if (is_inside(i) && !is_inside(j)) {
-        Cut(active, nodes[i]->id(), nodes[j]->id());
-        if (both_ways) {
-          Cut(active, nodes[j]->id(), nodes[i]->id());
-        }
-      }
-    }
-  }
-  return inside;
-}
-
-void NoteMinority(ActiveFault& active, std::size_t inside) {
-  if (2 * inside != active.targets.nodes.size()) {
+void NoteMinority(ActiveFault& active, int inside) {
+  if (2 * inside != std::ssize(active.targets.nodes)) {
     active.targets.probes.Count(Probe::kMinorityCutOff);
   }
 }
 
 void Partition(ActiveFault& active) {
-  NoteMinority(active, CutGroup(active, active.fault.group, true));
+  BreakLinks(active);
+  NoteMinority(active, std::popcount(active.fault.group));
 }
 
 void Isolate(ActiveFault& active) {
-  const std::size_t inside = CutGroup(active, std::uint64_t{1} << (active.id.value - 1), true);
+  BreakLinks(active);
   if (active.id == LeaderOf(active.targets.nodes)) {
     active.targets.probes.Count(Probe::kLeaderIsolated);
   } else {
-    NoteMinority(active, inside);
+    NoteMinority(active, 1);
   }
 }
 
 // Toggles the link.
 void Flap(ActiveFault& active) {
-  if (active.cuts.empty()) {
-    CutLink(active);
-  } else {
-    RestoreLinks(active);
-  }
+  SetLinks(active, !active.affects_links);
   active.TickAfter(active.Time());
-}
-
-// Calls `change`, Clog or Unclog, for all links of the node.
-void ForLinksOf(ActiveFault& active, void (Network::*change)(NodeId, NodeId)) {
-  for (const std::unique_ptr<SimNode>& other : active.targets.nodes) {
-    if (other->id() != active.id) {
-      (active.targets.network.*change)(active.id, other->id());
-      (active.targets.network.*change)(other->id(), active.id);
-    }
-  }
 }
 
 void CutNextSnapshot(ActiveFault& active) {
@@ -117,7 +76,7 @@ std::vector<FaultRow> NetworkFaults() {
        .lasts = true,
        .begin =
            [](ActiveFault& active) {
-             CutGroup(active, active.fault.group, false);
+             BreakLinks(active);
              active.targets.probes.Count(Probe::kOneWayCut);
            },
        .end = RestoreLinks},
@@ -127,7 +86,7 @@ std::vector<FaultRow> NetworkFaults() {
        .node = true,
        .peer = true,
        .lasts = true,
-       .begin = CutLink,
+       .begin = BreakLinks,
        .end = RestoreLinks},
       {.kind = FaultKind::kIsolate,
        .name = "isolate",
@@ -143,32 +102,22 @@ std::vector<FaultRow> NetworkFaults() {
        .peer = true,
        .lasts = true,
        .amount = {"by_us", 1, kHour, DrawDelay},
-       .begin =
-           [](ActiveFault& active) {
-             active.targets.network.SlowDown(active.id, NodeId{active.fault.peer}, active.Time());
-           },
-       .end =
-           [](ActiveFault& active) {
-             active.targets.network.SlowDown(active.id, NodeId{active.fault.peer},
-                                             Duration{} - active.Time());
-           }},
+       .begin = BreakLinks,
+       .end = RestoreLinks},
       {.kind = FaultKind::kLoss,
        .name = "loss",
        .help = "More messages are lost on all links.",
        .lasts = true,
        .amount = {"permille", 1, 1000, DrawOneOf<50, 200, 500, 900>},
-       .begin = [](ActiveFault& active) { active.targets.network.AddLoss(active.fault.amount); },
-       .end = [](ActiveFault& active) { active.targets.network.AddLoss(-active.fault.amount); }},
+       .begin = BreakLinks,
+       .end = RestoreLinks},
       {.kind = FaultKind::kDelay,
        .name = "delay",
        .help = "Every message takes longer.",
        .lasts = true,
        .amount = {"up_to_us", 1, kHour, DrawDelay},
-       .begin = [](ActiveFault& active) { active.targets.network.AddDelay(active.Time()); },
-       .end =
-           [](ActiveFault& active) {
-             active.targets.network.AddDelay(Duration{} - active.Time());
-           }},
+       .begin = BreakLinks,
+       .end = RestoreLinks},
       {.kind = FaultKind::kFlapLink,
        .name = "flap-link",
        .help = "The link between the two nodes goes down and up repeatedly.",
@@ -192,8 +141,8 @@ std::vector<FaultRow> NetworkFaults() {
        .help = "Messages from and to the node are held until the fault ends.",
        .node = true,
        .lasts = true,
-       .begin = [](ActiveFault& active) { ForLinksOf(active, &Network::Clog); },
-       .end = [](ActiveFault& active) { ForLinksOf(active, &Network::Unclog); }},
+       .begin = BreakLinks,
+       .end = RestoreLinks},
       {.kind = FaultKind::kCutSnapshot,
        .name = "cut-snapshot",
        .help = "The next snapshot chunk that the node sends is lost, and that link is cut.",
@@ -208,14 +157,8 @@ std::vector<FaultRow> NetworkFaults() {
        .peer = true,
        .lasts = true,
        .amount = {"bytes_per_second", 1000, kMany, DrawOneOf<20'000, 200'000, 2'000'000>},
-       .begin =
-           [](ActiveFault& active) {
-             active.targets.network.Narrow(active.id, NodeId{active.fault.peer}, active.Count());
-           },
-       .end =
-           [](ActiveFault& active) {
-             active.targets.network.Widen(active.id, NodeId{active.fault.peer}, active.Count());
-           }},
+       .begin = BreakLinks,
+       .end = RestoreLinks},
   };
 }
 

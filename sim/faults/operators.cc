@@ -1,5 +1,9 @@
 // Operator actions: membership changes, leadership transfers (sim/workload/operator.h), and standalone runs.
 
+#include <cstdint>
+#include <string>
+
+#include "sim/drills/deployment.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
@@ -9,6 +13,33 @@ namespace {
 
 void SubmitToOperator(ActiveFault& active) {
   active.targets.operators.Submit(active.fault.kind, active.id, active.fault.group);
+}
+
+// Runs the node as a single-node cluster, before the time of the plan begins.
+void RunStandalone(ActiveFault& active) {
+  SimNode& node = active.node();
+  if (!node.MayRunStandalone()) {
+    return;
+  }
+  const Plan& plan = active.targets.plan;
+  Settings settings = DeploymentSettings(1, 1);
+  settings.application = plan.settings.application;
+  settings.page_bytes = plan.settings.page_bytes;
+  settings.sector_bytes = plan.settings.sector_bytes;
+  settings.node_tasks = 0;
+  Deployment cluster(settings, Random(plan.seed).Child(node.id().value));
+  cluster.Note("run node ", node.id().value, " alone");
+  server::Settings flags = node.flags();
+  std::erase_if(flags.members, [&node](const auto& each) { return each.first != node.id(); });
+  const SimNode& alone = cluster.StartOn(node.disk(), flags);
+  cluster.AwaitLeadership("drill-setup", alone);
+  for (std::uint64_t i = 0; i < active.Count(); ++i) {
+    // These are the clients' keys, so that a response from this data is detected.
+    if (cluster.PutAsMember(alone, "k" + std::to_string(i % 10), "old") == Revision()) {
+      cluster.Fail("drill-setup", "a put failed, but nothing is faulty");
+    }
+  }
+  node.AdoptStandaloneRun(alone.disk(), alone.replica().machine().revision());
 }
 
 FaultRow NodeRequestRow(FaultKind kind, const char* name, const char* help) {
@@ -67,7 +98,7 @@ std::vector<FaultRow> OperatorFaults() {
        .amount = {"writes", 0, 1000},
        .harms_node = true,
        .only_in_scenarios = true,
-       .begin = [](ActiveFault& active) { active.node().RunStandalone(active.Count()); },
+       .begin = RunStandalone,
        .end =
            [](ActiveFault& active) {
              if (active.node().ran_standalone()) {

@@ -6,6 +6,7 @@
 
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
+#include "sim/machine/link_faults.h"
 #include "sim/machine/node_services.h"
 
 namespace lockstep::sim {
@@ -53,7 +54,7 @@ void DelayNextFollower(ActiveFault& active) {
   follower = follower == leader ? NodeId{follower.value % count + 1} : follower;
   if (follower != leader) {
     active.id = follower;
-    RowOf(FaultKind::kClog).begin(active);
+    SetLinkFault(active.targets.network, {.kind = FaultKind::kClog}, active.id, /*begins=*/true);
   }
 }
 
@@ -121,7 +122,8 @@ const std::vector<FaultRow>& ProgramFaultRows() {
        .end =
            [](ActiveFault& active) {
              if (active.id != NodeId()) {
-               RowOf(FaultKind::kClog).end(active);
+               SetLinkFault(active.targets.network, {.kind = FaultKind::kClog}, active.id,
+                            /*begins=*/false);
              }
            }},
       {.kind = FaultKind::kExpireToken,

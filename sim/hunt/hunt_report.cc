@@ -10,6 +10,7 @@
 #include <stdexcept>
 
 #include "absl/strings/str_format.h"
+#include "sim/base/heap.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/application_report.h"
 #include "sim/hunt/shrink_report.h"
@@ -257,6 +258,9 @@ std::string HuntSummary::Text() const {
   if (record.excused > 0) {
     absl::StrAppendFormat(&text, "ended by what a lying disk had lost, which is excused: %d\n",
                           record.excused);
+  }
+  if (!Heap::IsMeasurable()) {
+    text += "memory was not checked, because this build lacks tcmalloc\n";
   }
   if (interrupted) {
     text += "interrupted\n";

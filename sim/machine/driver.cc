@@ -8,6 +8,7 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
+#include "sim/base/heap.h"
 #include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
 #include "storage/snapshot/chunk_compression.h"
@@ -27,6 +28,24 @@ std::optional<kv::Summary> NewSummary(const StateWrite& write) {
   std::string error;
   const std::optional<kv::Image> image = storage::UnpackChunk(received->part, &error);
   return image.has_value() ? std::optional(image->summary) : std::nullopt;
+}
+
+// Machines share no memory, so the bytes of a message must leave the heap of its sender, and enter that of its receiver.
+void CopyPayloads(raft::Message& message) {
+  message = raft::Message(message);
+  if (auto* const append = std::get_if<raft::AppendEntries>(&message.body)) {
+    for (raft::Entry& entry : append->entries) {
+      entry.payload = Bytes::Copy(entry.payload);
+    }
+  } else if (auto* const snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+    snapshot->part.data = Bytes::Copy(snapshot->part.data);
+  } else if (auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+    forward->command = Bytes::Copy(forward->command);
+  }
+}
+
+std::uint64_t TransferredBytes(const Disk& disk) {
+  return disk.counters().bytes_read + disk.counters().bytes_written;
 }
 
 }  // namespace
@@ -75,6 +94,11 @@ void SimDriver::SwitchThreads(std::vector<Input> inputs) {
 }
 
 void SimDriver::Deliver(Input input) {
+  const HeapScope scope(machine_.heap());
+  if (auto* const message = std::get_if<raft::Message>(std::get_if<ReplicaInput>(&input));
+      message != nullptr && machine_.heap() != nullptr) {
+    CopyPayloads(*message);
+  }
   inbox_.push_back(std::move(input));
   Run();
 }
@@ -87,6 +111,7 @@ void SimDriver::Run() {
   if (is_busy_ || !may_run()) {
     return;
   }
+  const HeapScope scope(machine_.heap());
   is_busy_ = true;
   do {
     is_batch_ = inbox_.size() > 1;
@@ -259,7 +284,11 @@ void SimDriver::SetMembership(const raft::Membership& membership) {
 }
 
 void SimDriver::Send(std::vector<raft::Message> messages) {
+  const HeapScope unmeasured(nullptr);
   for (raft::Message& message : messages) {
+    if (machine_.heap() != nullptr) {
+      CopyPayloads(message);
+    }
     machine_.owner.Send(std::move(message));
   }
 }
@@ -295,19 +324,21 @@ void SimDriver::WriteLogGroup() {
   }
   const WriteId last = log_group_.back().id;
   listeners_.Notify(&NodeListener::StoresLog, log_group_);
+  const std::uint64_t before = TransferredBytes(machine_.disk);
   if (Succeeded(files_.Save(log_group_), "saving to log.db")) {
     listeners_.Notify(&NodeListener::LogStored, last);
   }
   machine_.world.trace.Add(last.value);
   machine_.is_exiting |= machine_.crash_point == CrashPoint::kAfterStoring;
-  machine_.process().Post(machine_.latency.DrawLogReport(), [this, last] {
-    log_group_.clear();
-    log_syncs().End(LocalTime());
-    BeginLogGroup();
-    ++log_reports_in_flight_;
-    Deliver(Persisted{last});
-    PollDiskSpaceIfLow();
-  });
+  machine_.process().Post(machine_.latency.DrawLogReport() + TransferTimeSince(before),
+                          [this, last] {
+                            log_group_.clear();
+                            log_syncs().End(LocalTime());
+                            BeginLogGroup();
+                            ++log_reports_in_flight_;
+                            Deliver(Persisted{last});
+                            PollDiskSpaceIfLow();
+                          });
 }
 
 // ---- state.db: one job at a time
@@ -344,6 +375,7 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
       machine_.disk.CutPowerAt(std::exchange(machine_.cut_in_state_write, 0));
     }
   }
+  const std::uint64_t before = TransferredBytes(machine_.disk);
   absl::StatusOr<storage::StateResult> result = storage::Do(job, files_);
   if (!Succeeded(result.status(), write != nullptr ? "saving to state.db" : "reading state.db")) {
     if (write != nullptr) {
@@ -358,6 +390,8 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
                       stored != nullptr ? stored->outcome : none);
   } else if (const auto* read = std::get_if<storage::PartRead>(&*result)) {
     listeners_.Notify(&NodeListener::ChunkRead, read->wanted);
+  } else if (std::holds_alternative<raft::SpilledChunk>(*result)) {
+    machine_.world.probes.Count(Probe::kSpilledEntriesRead);
   } else if (std::holds_alternative<storage::CloseView>(job)) {
     listeners_.Notify(&NodeListener::ViewClosed);
     state_queue_.pop_front();
@@ -365,7 +399,7 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
   }
   // Loads may see an installed snapshot before the replica knows of it.
   machine_.process().Post(
-      Microseconds(1) +
+      Microseconds(1) + TransferTimeSince(before) +
           (stored != nullptr ? machine_.latency.InstallationReportDelay() : Duration()),
       [this, done = std::make_shared<storage::StateResult>(*std::move(result))] {
         Deliver(std::move(*done));
@@ -405,6 +439,7 @@ void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
   if (machine_.must_stop()) {
     return;
   }
+  const std::uint64_t before = TransferredBytes(machine_.disk);
   absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(wanted), files_, loader);
   if (!Succeeded(loaded.status(), "loading values")) {
     return;
@@ -412,13 +447,17 @@ void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
   if (std::ranges::find(loaded->values, Bytes()) != loaded->values.end()) {
     machine_.world.probes.Count(Probe::kLoadMissed);
   }
-  machine_.process().Post(machine_.latency.DrawLoad(),
+  machine_.process().Post(machine_.latency.DrawLoad() + TransferTimeSince(before),
                           [this, values = *std::move(loaded)]() mutable {
                             Deliver(std::move(values));
                             if (replica().is_applying()) {
                               machine_.world.probes.Count(Probe::kStillApplyingAfterValueLoad);
                             }
                           });
+}
+
+Duration SimDriver::TransferTimeSince(std::uint64_t bytes_before) const {
+  return machine_.latency.TransferTime(TransferredBytes(machine_.disk) - bytes_before);
 }
 
 bool SimDriver::Succeeded(const absl::Status& status, const char* what) {
@@ -446,7 +485,8 @@ void SimDriver::PollDiskSpace() {
 
 void SimDriver::PollDiskSpaceIfLow() {
   if (machine_.disk.room() != Disk::kPlenty ||
-      machine_.services().settings().core.data_bytes_max != 0) {
+      machine_.services().settings().core.data_bytes_max != 0 ||
+      machine_.services().settings().memory_bytes_max != 0) {
     Deliver(files_.Space());
   }
 }

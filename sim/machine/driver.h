@@ -31,12 +31,13 @@ class SimDriver final : public server::ReplicaLoop {
   void Run();
   void ScheduleTimer();
   void PollDiskSpace() override;
-  // lockstepd measures the free space after each write. This does so only if the disk is low or a quota is set.
+  // lockstepd measures the free space after each write. This does so only if the disk, a quota or the memory sets a limit.
   void PollDiskSpaceIfLow();
   // Stops admitting requests, drains for at most `timeout`, and calls `done` with whether the drain completed.
   void Stop(Duration timeout, std::function<void(bool)> done);
   // Fails all requests. No input is handled afterwards.
   void Abandon();
+  std::shared_ptr<void> PinValueFiles() { return store_.state().PinValueFiles(); }
   void ClockSteppedBack() { clock_stepped_back_ = true; }
 
   Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }
@@ -93,6 +94,8 @@ class SimDriver final : public server::ReplicaLoop {
   void LoadValues(std::vector<ValuesWanted> wanted) override;
   // `loader` is the index of a simulated thread that reads values from state.db.
   void Load(ValuesWanted wanted, std::size_t loader);
+  // The time for what the disk has read and written since its counters totaled `bytes_before`.
+  Duration TransferTimeSince(std::uint64_t bytes_before) const;
   // Returns status.ok(). Reports an error to the machine's owner, unless the power was cut.
   bool Succeeded(const absl::Status& status, const char* what);
 

@@ -5,10 +5,8 @@
 #include <variant>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "core/base/buggify.h"
 #include "core/raft/node.h"
-#include "net/status.h"
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
 #include "server/node/datadir/member_file.h"
@@ -18,34 +16,6 @@
 
 namespace lockstep::sim {
 namespace {
-
-class JoinTransport final : public net::Transport {
- public:
-  explicit JoinTransport(Machine& machine)
-      : transport_(machine.world.calls, machine.process(), {.machine = machine.number}),
-        in_doubt_(machine.joins_in_doubt) {}
-
-  net::CallResult Call(const std::string& address, std::string_view method,
-                       std::string_view request, const net::CallParameters& parameters) override {
-    const bool joins = method == "/lockstep.v1.Cluster/JoinCluster";
-    in_doubt_ += joins ? 1 : 0;  // before the call: the process may be killed in it
-    net::CallResult result = transport_.Call(address, method, request, parameters);
-    if (joins && (result.status.ok() || net::ErrorOf(result.status).certain)) {
-      --in_doubt_;
-    }
-    return result;
-  }
-
-  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
-                                                  const std::string& domain,
-                                                  Duration timeout) override {
-    return transport_.LookUp(service, domain, timeout);
-  }
-
- private:
-  SimTransport transport_;
-  std::uint64_t& in_doubt_;
-};
 
 class SimBootstrapPorts final : public server::BootstrapPorts {
  public:
@@ -71,7 +41,8 @@ class SimLauncher final : public server::Launcher, private server::EventLog {
   std::variant<server::Transports, server::StartFailure> OpenTransports(
       const server::Settings&) override {
     machine_.owner.BeforeFirstCall();
-    const auto transport = std::make_shared<JoinTransport>(machine_);
+    const auto transport = std::make_shared<SimTransport>(machine_.world.calls, machine_.process(),
+                                                          Caller{.machine = machine_.number});
     return server::Transports{.peers = transport, .clients = transport};
   }
 
@@ -134,6 +105,12 @@ Duration Latency::DrawLoad() {
       std::max(Duration(), stalled_until_ - world_.scheduler.now()) + slower_ / 2 + delay);
 }
 
+Duration Latency::TransferTime(std::uint64_t bytes) {
+  const std::int64_t rate = settings_.disk_bytes_per_second;
+  return rate == 0 ? Duration()
+                   : Occupy(Microseconds(static_cast<std::int64_t>(bytes) * 1'000'000 / rate), {});
+}
+
 Duration Latency::Occupy(Duration usual, Duration extra) {
   const SimTime end = world_.scheduler.now() + usual + extra;
   busy_until_ = std::max(busy_until_, end);
@@ -154,7 +131,7 @@ void Latency::MakePerfect() {
   settings_.disk_min_us = std::min<std::int64_t>(settings_.disk_min_us, 200);
   settings_.disk_spread_us = std::min<std::int64_t>(settings_.disk_spread_us, 200);
   settings_.load_spread_us = std::min<std::int64_t>(settings_.load_spread_us, 50);
-  settings_.disk_stall_permille = settings_.work_unit_ns = 0;
+  settings_.disk_stall_permille = settings_.work_unit_ns = settings_.disk_bytes_per_second = 0;
   stalled_until_ = state_stalled_until_ = {};
 }
 
@@ -167,16 +144,20 @@ Machine::Machine(Owner* machine_owner, NodeId machine_number,
       addresses(initial_addresses),
       clock(error.offset, error.drift_ppm),
       latency(settings, context, random.Child(0)),
-      vfs(disk,
-          (machine_number == NodeId() ? "deployed-" : "simulated-") + initial_addresses.peer.host,
-          random.Child(1)),
-      process_random_(random.Child(2)) {
+      vfs(disk, UnusedVfsName("simulated-" + initial_addresses.peer.host), random.Child(1)),
+      process_random_(random.Child(2)),
+      measures_heap_(settings.memory_bytes != 0) {
+  if (settings.disk_bytes != 0) {
+    disk.SetSize(static_cast<std::uint64_t>(settings.disk_bytes));
+  }
   disk.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
+  world.network.Attach(number, this);
 }
 
 Machine::~Machine() {
   disk.KillProcess();  // so that closing the databases writes nothing
   KillProcess();
+  world.network.Attach(number, nullptr);
 }
 
 void Machine::StartProcess() {
@@ -185,6 +166,8 @@ void Machine::StartProcess() {
   }
   process_ =
       std::make_unique<Process>(world.scheduler, &clock, process_random_.Child(restart_count_));
+  heap_ = measures_heap_ ? std::make_unique<Heap>() : nullptr;
+  process_->heap = heap_.get();
   process_->wall_clock_error = wall_clock_error_;
   for (int i = 0; i < pauses_; ++i) {
     process_->Pause();
@@ -212,6 +195,7 @@ void Machine::KillProcess() {
   member_file_.reset();
   launcher_.reset();
   process_.reset();
+  heap_.reset();
   latency.DropQueuedWork();
   is_exiting = false;
   crash_point = CrashPoint::kNone;

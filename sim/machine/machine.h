@@ -16,6 +16,7 @@
 #include "server/node/base/exit_codes.h"
 #include "server/node/membership/launcher.h"
 #include "sim/base/clock.h"
+#include "sim/base/heap.h"
 #include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
@@ -64,7 +65,7 @@ class Latency {
   static constexpr Duration kPerfectThreadSwitch = Microseconds(5);
 
   Latency(const Settings& settings, MachineContext world, const Random& random)
-      : settings_(settings), world_(world), random_(random) {}
+      : planned_(settings), settings_(settings), world_(world), random_(random) {}
 
   Duration DrawLogWrite() { return DrawWrite({}); }
   Duration DrawStateWrite() { return DrawWrite(state_stalled_until_); }
@@ -72,6 +73,8 @@ class Latency {
   // Returns the delay from the end of a write until the replica is notified.
   Duration DrawLogReport() { return Microseconds(1 + random_.Between(0, settings_.disk_min_us)); }
   Duration InstallationReportDelay() const { return Microseconds(3 * settings_.load_spread_us); }
+  // Returns the time that one thread needs to read or write this many bytes.
+  Duration TransferTime(std::uint64_t bytes);
   Duration CpuTime(std::uint64_t units) const {
     return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
   }
@@ -87,11 +90,17 @@ class Latency {
   void StallState(SimTime until) { state_stalled_until_ = std::max(state_stalled_until_, until); }
   // From now on the disk is fast unless a fault slows it down, and work takes no time.
   void MakePerfect();
+  // Gives the disk and the CPU the plan's speeds again.
+  void RestoreSpeeds() {
+    settings_.disk_bytes_per_second = planned_.disk_bytes_per_second;
+    settings_.work_unit_ns = planned_.work_unit_ns;
+  }
 
  private:
   Duration DrawWrite(SimTime stalled_until);
   Duration Occupy(Duration usual, Duration extra);
 
+  const Settings planned_;
   Settings settings_;
   MachineContext world_;
   Random random_;
@@ -111,17 +120,16 @@ class Machine {
     virtual ~Owner() = default;
     // Opens the node's files and starts its replica. On success it must have called Serve().
     virtual std::optional<server::StartFailure> StartNode(const server::Settings& settings) = 0;
-    // Called before a starting process contacts other machines. It may block.
+    // Called before a starting process contacts other machines.
     virtual void BeforeFirstCall() {}
     virtual void Send(raft::Message message) = 0;
-    virtual bool IsConnected(NodeId peer, const std::string& address) const = 0;
     // Called after the effects were carried out, or instead if the replica has diverged. Some fields were moved from.
     virtual void OnEffects(const Effects& effects) = 0;
     // The disk has failed while the process was doing `what`. The process must stop.
     virtual void OnDiskFailure(const absl::Status& status, const char* what) = 0;
   };
 
-  // `machine_number` is the machine's number in the Network, or 0. `owner` must outlive this.
+  // `machine_number` is the machine's number in the Network. `owner` must outlive this.
   Machine(Owner* owner, NodeId machine_number, const MachineAddresses& initial_addresses,
           const Settings& settings, const ClockError& error, const Random& random,
           MachineContext context);
@@ -155,6 +163,8 @@ class Machine {
   std::uint32_t restart_count() const { return restart_count_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
+  // The heap of the process. Null if there is none, or the plan does not limit the memory.
+  Heap* heap() const { return heap_.get(); }
   server::Launcher& launcher() { return *launcher_; }
   NodeServices& services() { return *services_; }
   const NodeServices& services() const { return *services_; }
@@ -171,17 +181,17 @@ class Machine {
   Vfs vfs;
   SimFileSystem files{vfs};
   bool is_exiting = false;
-  // JoinCluster requests that were sent and got no response.
-  std::uint64_t joins_in_doubt = 0;
   CrashPoint crash_point = CrashPoint::kNone;
   // The power fails at this change of the disk, counted from the next write to state.db. 0: never.
   std::uint64_t cut_in_state_write = 0;
 
  private:
   const Random process_random_;
+  const bool measures_heap_;
   std::uint32_t restart_count_ = 0;
   int pauses_ = 0;
   Duration wall_clock_error_;
+  std::unique_ptr<Heap> heap_;
   std::unique_ptr<Process> process_;
   std::unique_ptr<server::Launcher> launcher_;
   std::unique_ptr<server::MemberFileKeeper> member_file_;

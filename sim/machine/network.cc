@@ -45,6 +45,7 @@ Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t
                  FaultFreePeriod& fault_free)
     : settings_(settings),
       nodes_(nodes),
+      machines_(nodes),
       links_(nodes * nodes),
       scheduler_(scheduler),
       probes_(probes),
@@ -91,126 +92,123 @@ bool Network::Lost(Random& random) const {
   return permille > 0 && random.Chance(static_cast<std::uint64_t>(permille), 1000);
 }
 
-void Network::Send(raft::Message message) {
-  ++sent_;
-  Link& link = LinkOf(message.from, message.to);
+void Network::Send(NodeId from, NodeId to, raft::Message message) {
+  const Route route{from, to, ++sent_};
+  Link& link = LinkOf(from, to);
   if (link.cuts > 0) {
-    return Lose(message, sent_, Probe::kMessageLostOnCutLink, "is cut off");
+    return Lose(message, route, Probe::kMessageLostOnCutLink, "is cut off");
   }
   if (!snapshot_loss_.empty() && std::holds_alternative<raft::InstallSnapshot>(message.body)) {
-    if (const auto found = snapshot_loss_.find(message.from); found != snapshot_loss_.end()) {
+    if (const auto found = snapshot_loss_.find(from); found != snapshot_loss_.end()) {
       const std::function<void(NodeId)> lost = std::move(found->second);
       snapshot_loss_.erase(found);
-      const NodeId to = message.to;
-      Lose(message, sent_, Probe::kSnapshotLost, "is lost with its connection");
+      Lose(message, route, Probe::kSnapshotLost, "is lost with its connection");
       return lost(to);
     }
   }
   if (Lost(link.random)) {
-    return Lose(message, sent_, Probe::kMessageLost, "is lost");
+    return Lose(message, route, Probe::kMessageLost, "is lost");
   }
   const bool twice =
       settings_.duplicate_permille > 0 && link.random.Chance(settings_.duplicate_permille, 1000);
-  Transmit(link, message, sent_);
+  Transmit(link, message, route);
   if (twice) {
     probes_.Count(Probe::kMessageDuplicated);
     if (listener_ != nullptr) {
-      listener_->Duplicated(message, sent_);
+      listener_->Duplicated(message, route);
     }
-    Transmit(link, message, sent_);
+    Transmit(link, message, route);
   }
   if (settings_.late_copy_permille > 0 && link.random.Chance(settings_.late_copy_permille, 1000)) {
-    CopyLate(link, message);
+    CopyLate(link, message, route);
   }
   if (settings_.late_copy_permille > 0) {
-    RejectLate(link, message);
+    RejectLate(link, message, route);
   }
   if (settings_.stray_permille > 0 && link.random.Chance(settings_.stray_permille, 1000)) {
-    Stray(link, std::move(message));
+    Stray(link, std::move(message), route);
   }
 }
 
 // No node waits for this duplicate, so its delay may exceed all other delays.
-void Network::CopyLate(Link& link, const raft::Message& message) {
+void Network::CopyLate(Link& link, const raft::Message& message, const Route& route) {
   probes_.Count(Probe::kMessageDuplicatedLate);
   if (listener_ != nullptr) {
-    listener_->Duplicated(message, sent_);
+    listener_->Duplicated(message, route);
   }
   const Duration late{link.random.Between(0, settings_.late_copy.ns)};
   fault_free_.Disturbed(scheduler_.now() + late);
-  Deliver({message, sent_}, message.to, scheduler_.now() + late);
+  Deliver({message, route}, scheduler_.now() + late);
 }
 
 // Injects the candidate's rejection of a very late pre-vote, which overtakes its vote request. The voter then has the
 // new term before the request arrives.
-void Network::RejectLate(Link& link, const raft::Message& vote) {
+void Network::RejectLate(Link& link, const raft::Message& vote, Route route) {
   const auto* request = std::get_if<raft::RequestVote>(&vote.body);
   if (request == nullptr || request->pre_vote || link.clogs > 0 || !link.random.Chance(1, 2)) {
     return;
   }
   raft::Message message = vote;
   message.body = raft::RequestVoteReply{.pre_vote = true, .granted = false};
-  const NodeId target = message.to;
-  const std::uint64_t number = ++sent_;
+  route.number = ++sent_;
   if (listener_ != nullptr) {
-    listener_->Straying(message, number, target);
+    listener_->Straying(message, route);
   }
-  Deliver({std::move(message), number}, target, scheduler_.now());
+  Deliver({std::move(message), route}, scheduler_.now());
 }
 
 // Simulates a reassigned address. The message reaches the wrong node, or appears to come from another cluster with the
 // same node IDs, or from a twin cluster, which also has the same cluster ID.
-void Network::Stray(Link& link, raft::Message message) {
+void Network::Stray(Link& link, raft::Message message, Route route) {
   const SimTime arrival = scheduler_.now() + DrawDelay(link.random);
   const NodeId target{1 + link.random.Below(nodes_)};
   if (link.random.Chance(1, 2)) {
     message.cluster = message.cluster.Next();
-    message.from = NodeId{1 + link.random.Below(nodes_)};
+    route.from = message.from = NodeId{1 + link.random.Below(nodes_)};
     message.to = target;
-  } else if (target == message.to) {
+  } else if (target == route.to) {
     if (message.origin == Origin() || !std::holds_alternative<raft::AppendEntries>(message.body)) {
       return;
     }
     message.origin = kTwinOrigin;
     message.incarnation = kTwinIncarnation;
   }
-  ++sent_;
+  route.to = target;
+  route.number = ++sent_;
   if (listener_ != nullptr) {
-    listener_->Straying(message, sent_, target);
+    listener_->Straying(message, route);
   }
-  Deliver({std::move(message), sent_}, target, arrival);
+  Deliver({std::move(message), route}, arrival);
 }
 
-void Network::Lose(const raft::Message& message, std::uint64_t number, Probe probe,
-                   const char* why) {
+void Network::Lose(const raft::Message& message, const Route& route, Probe probe, const char* why) {
   probes_.Count(probe);
   if (probe != Probe::kMessageRefusedByQueue) {
     fault_free_.Disturbed(scheduler_.now());  // a full queue is the sender's fault
   }
-  if (Link& link = LinkOf(message.from, message.to);
-      link.cuts > 0 && net::GoesInSequence(message)) {
+  if (Link& link = LinkOf(route.from, route.to); link.cuts > 0 && net::GoesInSequence(message)) {
     link.lost_in_sequence = true;
     if (settings_.reports_immediately) {
-      NoticeLossAt(scheduler_.now() + settings_.delay_min, message.from, message.to);
+      NoticeLossAt(scheduler_.now() + settings_.delay_min, route.from, route.to);
     }
   }
   if (listener_ != nullptr) {
-    listener_->Lost(message, number, why);
+    listener_->Lost(message, route, why);
   }
 }
 
-void Network::Transmit(Link& link, const raft::Message& message, std::uint64_t number) {
+void Network::Transmit(Link& link, const raft::Message& message, const Route& route) {
   if (link.clogs > 0) {
     if (link.held.size() == kHeldMax) {
-      return Lose(message, number, Probe::kMessageLost, "finds the clogged link full");
+      return Lose(message, route, Probe::kMessageLost, "finds the clogged link full");
     }
-    link.held.push_back({message, number});
+    link.held.push_back({message, route});
     probes_.Count(Probe::kMessageHeldByLink);
     return;
   }
   SimTime leaves = scheduler_.now();
-  if (!Queue(link, message, leaves)) {
-    return Lose(message, number, Probe::kMessageRefusedByQueue, "finds the queue full");
+  if (!Queue(link, message, route, leaves)) {
+    return Lose(message, route, Probe::kMessageRefusedByQueue, "finds the queue full");
   }
   SimTime arrival = leaves + DrawDelay(link.random) + link.slower;
   SimTime& last_arrival = link.last_arrival[net::GoesInSequence(message) ? 1 : 0];
@@ -229,10 +227,10 @@ void Network::Transmit(Link& link, const raft::Message& message, std::uint64_t n
     probes_.Count(Probe::kMessageThroughCodec);
     if (settings_.mangle_permille > 0 && link.random.Chance(settings_.mangle_permille, 1000)) {
       DecodeMangled(message, link.random);
-      return Lose(message, number, Probe::kMangledMessageRefused, "is mangled and refused");
+      return Lose(message, route, Probe::kMangledMessageRefused, "is mangled and refused");
     }
   }
-  Deliver({encoded ? ThroughCodec(message) : message, number}, message.to, arrival);
+  Deliver({encoded ? ThroughCodec(message) : message, route}, arrival);
 }
 
 std::uint64_t Network::RateOf(const Link& link) const {
@@ -245,7 +243,7 @@ std::uint64_t Network::RateOf(const Link& link) const {
 }
 
 // Sets `leaves` to when the last byte of the message has left the sender; false if it is refused.
-bool Network::Queue(Link& link, const raft::Message& message, SimTime& leaves) {
+bool Network::Queue(Link& link, const raft::Message& message, const Route& route, SimTime& leaves) {
   const std::uint64_t rate = RateOf(link);
   if (rate == 0) {
     return true;
@@ -259,7 +257,7 @@ bool Network::Queue(Link& link, const raft::Message& message, SimTime& leaves) {
   const Duration queue = TransmissionTime(settings_.queue_bytes, rate);
   if (!link.refuses && !is_idle && link.free_at + transmission > leaves + queue) {
     link.refuses = true;
-    NoticeLossAt(link.free_at - queue / 2, message.from, message.to);
+    NoticeLossAt(link.free_at - queue / 2, route.from, route.to);
   }
   if (link.refuses) {
     return false;
@@ -286,7 +284,8 @@ std::optional<Network::Loss> Network::NoticedLoss(const Event& event) {
   return loss;
 }
 
-void Network::Deliver(InTransit in_transit, NodeId target, SimTime arrival) {
+void Network::Deliver(InTransit in_transit, SimTime arrival) {
+  const NodeId target = in_transit.route.to;
   last_arrival_ = std::max(last_arrival_, arrival);
   std::uint64_t slot = slots_.size();
   if (free_slots_.empty()) {
@@ -303,13 +302,13 @@ std::optional<raft::Message> Network::Take(const Event& event) {
   InTransit& arrived = slots_[event.payload];
   free_slots_.push_back(event.payload);
   const raft::Message& message = arrived.message;
-  if (settings_.cut_loses_in_flight && IsCut(message.from, message.to)) {
-    Lose(message, arrived.number, Probe::kMessageLostOnCutLink, "is cut off on its way");
+  if (settings_.cut_loses_in_flight && IsCut(arrived.route.from, arrived.route.to)) {
+    Lose(message, arrived.route, Probe::kMessageLostOnCutLink, "is cut off on its way");
     return std::nullopt;
   }
   ++delivered_;
   if (listener_ != nullptr) {
-    listener_->Delivered(message, arrived.number, NodeId{event.target});
+    listener_->Delivered(message, arrived.route);
   }
   return std::move(arrived.message);
 }
@@ -352,8 +351,8 @@ void Network::Unclog(NodeId from, NodeId to) {
   CORE_ASSERT(link.clogs > 0);
   --link.clogs;
   if (link.clogs == 0) {
-    for (const Held& held : std::exchange(link.held, {})) {
-      Transmit(link, held.message, held.number);
+    for (const InTransit& held : std::exchange(link.held, {})) {
+      Transmit(link, held.message, held.route);
     }
   }
 }
@@ -394,6 +393,7 @@ void Network::MakePerfect() {
                .cut_loses_in_flight = settings_.cut_loses_in_flight,
                .codec_permille = settings_.codec_permille,
                .late_copy = {},
+               .queue_bytes = settings_.queue_bytes,
                .reports_losses = settings_.reports_losses,
                .reports_immediately = settings_.reports_immediately};
   snapshot_loss_.clear();

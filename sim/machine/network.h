@@ -63,18 +63,26 @@ struct NetworkSettings {
 
 NetworkSettings NetworkSettingsOf(const Settings& settings);
 
+class Machine;
+
+// The way of a message between two machines. Their numbers need not be the node IDs in the message.
+struct Route {
+  NodeId from;
+  NodeId to;
+  std::uint64_t number = 0;  // of the message: Network::sent() when it was sent
+};
+
 // Is told what becomes of messages, each of which has a number of its own.
 class NetworkListener {
  public:
   virtual ~NetworkListener() = default;
 
-  // Reaches `target`, which it is not meant for.
-  virtual void Straying(const raft::Message& message, std::uint64_t number, NodeId target) = 0;
-  virtual void Duplicated(const raft::Message& message, std::uint64_t number) = 0;
-  virtual void Lost(const raft::Message& message, std::uint64_t number, const char* why) = 0;
+  // Reaches `route.to`, which it is not meant for.
+  virtual void Straying(const raft::Message& message, const Route& route) = 0;
+  virtual void Duplicated(const raft::Message& message, const Route& route) = 0;
+  virtual void Lost(const raft::Message& message, const Route& route, const char* why) = 0;
   // Has reached the machine; perhaps no process runs there.
-  // It is a stray if `target` is not the one that it is meant for.
-  virtual void Delivered(const raft::Message& message, std::uint64_t number, NodeId target) = 0;
+  virtual void Delivered(const raft::Message& message, const Route& route) = 0;
 };
 
 // Links are directed: from i to j can be cut or slow while from j to i is not. Cuts nest, so that
@@ -82,7 +90,7 @@ class NetworkListener {
 class Network {
  public:
   // `random` is the parent of one stream for each link. Messages are handed over as kDeliver
-  // events of `scheduler`. Node ids run from 1 to `nodes`. `fault_free` is told of whatever is lost, or
+  // events of `scheduler`. Machine numbers run from 1 to `nodes`. `fault_free` is told of whatever is lost, or
   // later than usual.
   Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients, Random random,
           Scheduler& scheduler, ProbeCounts& probes, FaultFreePeriod& fault_free);
@@ -90,8 +98,12 @@ class Network {
   // From now on `listener` is told what becomes of messages. REQUIRES: it outlives this.
   void TellTo(NetworkListener& listener) { listener_ = &listener; }
 
-  // Takes a message from node message.from on its way to node message.to.
-  void Send(raft::Message message);
+  // Registers a machine, so that others find it by its address. Null removes it.
+  void Attach(NodeId number, Machine* machine) { machines_.at(number.value - 1) = machine; }
+  const std::vector<Machine*>& machines() const { return machines_; }
+
+  // Sends a message from machine `from` to machine `to`.
+  void Send(NodeId from, NodeId to, raft::Message message);
 
   // The message of a kDeliver event; nullopt if it is lost after all. Call once for each event.
   std::optional<raft::Message> Take(const Event& event);
@@ -138,6 +150,9 @@ class Network {
   void AddLoss(std::int64_t permille) { extra_loss_permille_ += permille; }
   void AddDelay(Duration up_to) { extra_delay_ = extra_delay_ + up_to; }
 
+  // Applies to the messages that are sent from now on.
+  void SetSettings(const NetworkSettings& settings) { settings_ = settings; }
+
   // From now on messages take at most kPerfectDelayMax, and arrive once and in order. Cuts and clogs stay.
   void MakePerfect();
   static constexpr Duration kPerfectDelayMax = Microseconds(700);
@@ -152,17 +167,13 @@ class Network {
  private:
   struct InTransit {
     raft::Message message;
-    std::uint64_t number = 0;  // sent() when it was sent
-  };
-  struct Held {
-    raft::Message message;
-    std::uint64_t number = 0;
+    Route route;
   };
   struct Link {
     Random random{0};
     int cuts = 0;
     int clogs = 0;
-    std::vector<Held> held;  // while clogged
+    std::vector<InTransit> held;  // while clogged
     Duration slower;
     // The latest so far on each of its two connections: of what goes in sequence on the second.
     std::array<SimTime, 2> last_arrival;
@@ -175,20 +186,21 @@ class Network {
   const Link& LinkOf(NodeId from, NodeId to) const;
   Link& LinkOf(NodeId from, NodeId to);
   std::uint64_t RateOf(const Link& link) const;
-  bool Queue(Link& link, const raft::Message& message, SimTime& leaves);
+  bool Queue(Link& link, const raft::Message& message, const Route& route, SimTime& leaves);
   void NoticeLossAt(SimTime time, NodeId from, NodeId to);
   Duration DrawDelay(Random& random);
   bool Lost(Random& random) const;
-  void Transmit(Link& link, const raft::Message& message, std::uint64_t number);
-  void Lose(const raft::Message& message, std::uint64_t number, Probe probe, const char* why);
-  void CopyLate(Link& link, const raft::Message& message);
-  void RejectLate(Link& link, const raft::Message& vote);
-  void Stray(Link& link, raft::Message message);
-  void Deliver(InTransit in_transit, NodeId target, SimTime arrival);
+  void Transmit(Link& link, const raft::Message& message, const Route& route);
+  void Lose(const raft::Message& message, const Route& route, Probe probe, const char* why);
+  void CopyLate(Link& link, const raft::Message& message, const Route& route);
+  void RejectLate(Link& link, const raft::Message& vote, Route route);
+  void Stray(Link& link, raft::Message message, Route route);
+  void Deliver(InTransit in_transit, SimTime arrival);
 
   NetworkSettings settings_;
   std::size_t nodes_;
-  std::vector<Link> links_;  // from * nodes + to
+  std::vector<Machine*> machines_;  // by number - 1
+  std::vector<Link> links_;         // from * nodes + to
   std::vector<Random> client_random_;
   std::vector<int> client_cuts_;
   std::map<NodeId, std::function<void(NodeId)>> snapshot_loss_;  // by sender

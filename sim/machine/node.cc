@@ -2,53 +2,42 @@
 
 #include <utility>
 
-#include "core/kv/command/requests.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/raft/state_sink.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/membership/identity.h"
 #include "sim/base/process.h"
-#include "sim/base/violation.h"
 #include "sim/machine/first_release.h"
 #include "sim/machine/node_services.h"
-#include "sim/machine/standalone_node.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
 // The random streams of a node.
-enum NodeRandomStream : std::uint64_t {
-  kElections = 1,
-  kCrashes,
-  kIncarnation,
-  kNodeLimits,
-  kMachine
-};
-
-bool IsSpare(const Settings& settings, NodeId id) {
-  return id.value > static_cast<std::uint64_t>(settings.nodes - settings.spares);
-}
+enum NodeRandomStream : std::uint64_t { kElections = 1, kCrashes, kNodeLimits = 4, kMachine };
 
 }  // namespace
 
-SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
-                 MachineContext context, const std::vector<NodeListener*>& listeners)
-    : id_(id),
-      settings_(settings),
-      config_(ReplicaConfigOf(settings, id)),
-      standalone_incarnation_{(random.Child(kIncarnation).Next() >> 1) | 1},
+SimNode::SimNode(NodeId number, const Settings& settings, const ClockError& clock,
+                 const Random& random, MachineContext context,
+                 const std::vector<NodeListener*>& listeners)
+    : settings_(settings),
+      config_(ReplicaConfigOf(settings, number)),
       world_(context),
       election_random_(random.Child(kElections)),
       crash_random_(random.Child(kCrashes)),
       limits_random_(random.Child(kNodeLimits)),
-      joined_(!IsSpare(settings, id)),
-      machine_(this, id, AddressesOf(id), settings, clock, random.Child(kMachine), context) {
+      machine_(this, number, AddressesOf(number), settings, clock, random.Child(kMachine),
+               context) {
   config_.raft.cluster = ClusterOf(settings);
-  if (joined_) {
-    machine_.flags = InitialMemberSettings(settings, id);
+  if (!is_spare()) {
+    id_ = number;
+    joined_ = true;
+    machine_.flags = InitialMemberSettings(settings, number);
   }
   for (NodeListener* const listener : listeners) {
     AddListener(listener);
@@ -56,10 +45,6 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
 }
 
 // ---- Lifecycle
-
-bool SimNode::awaits_id() const {
-  return is_repairing_ || (IsSpare(settings_, id_) && !has_started_);
-}
 
 void SimNode::Stop(Duration timeout) {
   if (!running() || paused() || crash_is_due() || std::exchange(is_stopping_, true)) {
@@ -72,8 +57,8 @@ void SimNode::Stop(Duration timeout) {
   });
 }
 
-void SimNode::Exit(std::string reason) {
-  stop_reason_ = std::move(reason);
+void SimNode::Exit(std::string reason, server::ExitCode code) {
+  last_exit_ = {code, std::move(reason)};
   exits_voluntarily_ = true;
   machine_.is_exiting = true;
 }
@@ -94,70 +79,93 @@ void SimNode::Crash() {
   if (exits_voluntarily_) {
     disk().DisarmFaults();
   }
+  EndProcess();
+}
+
+void SimNode::Kill() {
+  if (has_process()) {
+    world_.fault_free.Disturbed(now());
+    Notify(&NodeListener::Stops, false);
+  }
+  disk().KillProcess();
+  EndProcess();
+  disk().StartProcess();
+}
+
+void SimNode::EndProcess() {
   driver_ = nullptr;
   machine_.KillProcess();
-  repair_turn_.reset();
+  progress_ = nullptr;
   exits_voluntarily_ = false;
+}
+
+void SimNode::Retire(std::string reason) {
+  if (has_process()) {
+    Exit(reason);
+  }
+  last_exit_.text = std::move(reason);
+  removal_exits_ = kRemovalExitsMax;
+  Notify(&NodeListener::GivenUp);
+}
+
+void SimNode::Expelled(const std::string& why) {
+  Exit(why, server::ExitCode::kExpelled);
+  Notify(&NodeListener::Removed);
+  ++removal_exits_;
+}
+
+void SimNode::GiveUp() {
+  refusals_ = kRefusalsMax;
+  Notify(&NodeListener::GivenUp);
 }
 
 void SimNode::Wipe() {
   Crash();
-  if (!awaits_id()) {
-    EmptyDisk();
-    disk_is_gone_ = has_started_;
+  EmptyDisk();
+  disk_is_gone_ = flags().expects_data;
+  is_repairing_ = is_repairing_ && !disk_is_gone_ && flags().auto_join;
+  if (!disk_is_gone_ && !is_repairing_) {
+    id_ = is_spare() || flags().auto_join ? NodeId() : number();
   }
 }
 
 void SimNode::EmptyDisk() {
   disk().Wipe();
+  ++directories_lost_;
+  has_diverged_ = false;
   Notify(&NodeListener::DiskEmptied);
 }
 
 void SimNode::WipeAndStartFresh() {
   Wipe();
-  if (awaits_id() || IsSpare(settings_, id_)) {
-    return;  // it would join again, under another ID
+  if (is_spare() || id_ != number() || flags().auto_join) {
+    return;  // its flags do not name its ID
   }
-  if (settings_.bootstrap == kBootstrapAsEtcd && addresses().peer != AddressesOf(id_).peer) {
-    return;  // it has moved, so its --initial-cluster is refused
+  if (settings_.bootstrap == kBootstrapAsEtcd && has_moved()) {
+    return;  // its --initial-cluster is refused
   }
-  has_started_ = false;
-  disk_is_gone_ = false;
-  has_foreign_identity_ = true;
-  Notify(&NodeListener::IdentityChanged);
+  has_started_ = disk_is_gone_ = machine_.flags.expects_data = machine_.flags.repair = false;
+  SetForeignIdentity(true);
   world_.probes.Count(Probe::kStartedFreshUnderOldId);
 }
 
-void SimNode::RunStandalone(std::uint64_t writes) {
-  if (has_started_ || restart_count() > 0 || running() || disk().room() < Disk::kPlenty ||
-      BeganWithFirstRelease() || settings_.upgrade >= 3 ||
-      settings_.bootstrap != kBootstrapStatic || IsSpare(settings_, id_)) {
-    return;
-  }
-  const auto failure = [this](const std::string& why) {
-    return Violation("drill-setup", "with node " + std::to_string(id_.value) +
-                                        " as a single-node cluster, " + why);
-  };
-  const storage::FirstStart first{.incarnation = standalone_incarnation_,
-                                  .membership = raft::MembershipOf({id_})};
-  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-      "", machine_.vfs.name(), {kCluster, id_}, first, storage::Expect::kFilesOrNone,
-      static_cast<std::uint64_t>(settings_.page_bytes));
-  if (!store.ok()) {
-    throw failure("its files could not be opened: " + store.status().ToString());
-  }
-  StandaloneNode standalone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_,
-                            failure);
-  standalone.RunUntil([&] { return standalone.replica().node().commit_index() > Index(); });
-  for (std::uint64_t i = 0; i < writes; ++i) {
-    // These are the clients' keys, so that a response from this data is detected.
-    standalone.Execute(
-        kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")});
-  }
-  standalone_revision_ = standalone.replica().machine().summary().revision;
-  has_started_ = true;
-  has_foreign_identity_ = true;
+void SimNode::SetForeignIdentity(bool is_foreign) {
+  has_foreign_identity_ = is_foreign;
   Notify(&NodeListener::IdentityChanged);
+}
+
+bool SimNode::MayRunStandalone() const {
+  return !has_started_ && restart_count() == 0 && !has_process() &&
+         disk().room() == Disk::kPlenty && !BeganWithFirstRelease() && settings_.upgrade < 3 &&
+         settings_.bootstrap == kBootstrapStatic && !is_spare();
+}
+
+void SimNode::AdoptStandaloneRun(const Disk& files, Revision revision) {
+  disk().CopyFilesOf(files);
+  standalone_revision_ = revision;
+  has_started_ = machine_.flags.expects_data = true;
+  machine_.flags.repair = false;
+  SetForeignIdentity(true);
   world_.probes.Count(Probe::kRanAsSingleNodeCluster);
 }
 
@@ -169,20 +177,14 @@ void SimNode::DiscardStandaloneRun() {
   EmptyDisk();
   has_started_ = false;
   disk_is_gone_ = false;
-  has_foreign_identity_ = false;
+  machine_.flags.expects_data = false;
+  machine_.flags.repair = settings_.repair != 0;
   standalone_revision_ = Revision();
   refusals_ = 0;
-  has_diverged_ = false;
   removal_exits_ = 0;
   alter_in_start_ = false;
   SetAltered(false);
-  Notify(&NodeListener::IdentityChanged);
-}
-
-void SimNode::AcceptPeer(const SimNode& peer) {
-  if (running() && !paused()) {
-    machine_.services().AcceptPeer(peer.id(), peer.addresses().peer);
-  }
+  SetForeignIdentity(false);
 }
 
 void SimNode::Receive(const raft::Message& message) {
@@ -222,12 +224,6 @@ void SimNode::PollDiskSpace() {
   if (running()) {
     driver_->PollDiskSpace();
   }
-}
-
-// Raft's messages go by node ID. A peer counts as connected if it listens at the address.
-bool SimNode::IsConnected(NodeId peer, const std::string& address) const {
-  const RpcPort* const port = world_.calls.PortAt(address);
-  return port != nullptr && port->machine() == peer && !world_.network.IsCut(id_, peer);
 }
 
 void SimNode::DisarmCrashes() {
@@ -293,14 +289,13 @@ void SimNode::AlterMemory(kv::Image* image) {
 void SimNode::Diverged(const std::string& why) {
   Notify(&NodeListener::Diverged, why);
   Exit(why);
-  if (machine_.flags.repair && !has_foreign_identity_) {
+  if (machine_.flags.repair) {
     has_diverged_ = true;
     server::MarkDiverged(machine_.files, machine_.flags.data_dir, why)
         .IgnoreError();  // the divergence would be detected again
     return;
   }
-  refusals_ = kRefusalsMax;
-  Notify(&NodeListener::GivenUp);
+  GiveUp();
 }
 
 // ---- The replica
@@ -311,10 +306,14 @@ void SimNode::Send(raft::Message message) {
   } else if (RunsOlderVersion()) {
     message.rules_known = older_version();
   }
+  SimPeerLinks& links = machine_.services().links();
+  links.Connect(message.to);
   Notify(NodeListener::kSends, &NodeListener::Sends, message, world_.network.sent() + 1);
   TraceSink sink(world_.trace);
   raft::Tell(message, sink);
-  world_.network.Send(std::move(message));
+  if (const NodeId to = links.MachineOf(message.to); to != NodeId()) {
+    world_.network.Send(number(), to, std::move(message));
+  }
 }
 
 void SimNode::OnEffects(const Effects& effects) {
@@ -327,9 +326,11 @@ void SimNode::OnEffects(const Effects& effects) {
     SetAltered(false);  // the snapshot has replaced all data
   }
   if (effects.expelled.has_value() && !crash_is_due()) {
-    Exit(*effects.expelled);
-    Notify(&NodeListener::Removed);
-    ++removal_exits_;
+    Expelled(*effects.expelled);
+    if (keeps_member_file()) {
+      has_diverged_ = true;
+      server::RecordExpulsion(machine_.files, flags()).IgnoreError();  // it would be expelled again
+    }
   }
 }
 
@@ -352,12 +353,12 @@ void SimNode::StopBecause(const absl::Status& status) {
 
 // The only member of a cluster raises the cluster version immediately, which ends the emulation.
 bool SimNode::RunsFirstRelease() const {
-  return BeganWithFirstRelease() && restart_count() == 0 && !IsSpare(settings_, id_) &&
+  return BeganWithFirstRelease() && restart_count() == 0 && !is_spare() &&
          replica().node().membership().membership.IsPlain();
 }
 
 bool SimNode::RunsOlderVersion() const {
-  return BeganWithOlderVersion() && restart_count() == 0 && !IsSpare(settings_, id_) &&
+  return BeganWithOlderVersion() && restart_count() == 0 && !is_spare() &&
          replica().node().membership().membership.rules <= older_version();
 }
 
@@ -367,6 +368,24 @@ void SimNode::StepClockBack(Duration by) {
     driver_->ClockSteppedBack();
   }
   machine_.ClockChanged();
+}
+
+const SimNode* FindNode(const Nodes& nodes, NodeId id) {
+  const auto found = std::ranges::find(nodes, id, &SimNode::id);
+  return id == NodeId() || found == nodes.end() ? nullptr : found->get();
+}
+
+void HandleNetworkEvent(const Event& event, Network& network, const Nodes& nodes) {
+  SimNode& node = *nodes[std::size_t{event.target} - 1];
+  if (event.kind == EventKind::kDeliver) {
+    if (const std::optional<raft::Message> message = network.Take(event)) {
+      node.Receive(*message);
+    }
+  } else if (const std::optional<Network::Loss> loss = network.NoticedLoss(event)) {
+    if (const NodeId peer = nodes[loss->to.value - 1]->id(); peer != NodeId()) {
+      node.Deliver(SimDriver::LostMessages{peer});
+    }
+  }
 }
 
 }  // namespace lockstep::sim

@@ -1,5 +1,5 @@
-// A member of the simulated cluster. It runs on a Machine, starts as lockstepd does, and exchanges Raft's messages
-// through the Network by node ID.
+// lockstepd on a simulated Machine. It starts as the real one does, takes its node ID from its flags or its disk, and
+// reaches its peers by address.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_H_
@@ -13,19 +13,37 @@
 
 #include "absl/status/status.h"
 #include "core/replica.h"
+#include "server/node/datadir/node_files.h"
 #include "sim/machine/driver.h"
 #include "sim/machine/machine.h"
 
 namespace lockstep::sim {
 
+// A node that has opened its files, and has no replica yet.
+struct OpenedNode {
+  server::Settings settings;  // includes the identity read from disk
+  server::OpenedFiles files;
+
+  kv::Machine* data() const { return files.stored.machine.get(); }  // null if empty
+};
+
+// How far a start has come.
+struct StartProgress {
+  bool reached_databases = false;
+  std::optional<OpenedNode> opened;
+};
+
 class SimNode final : private Machine::Owner {
  public:
   // `random` is the parent of the node's random streams. REQUIRES: the listeners outlive this.
-  SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
+  SimNode(NodeId number, const Settings& settings, const ClockError& clock, const Random& random,
           MachineContext context, const std::vector<NodeListener*>& listeners);
   SimNode(const SimNode&) = delete;
   SimNode& operator=(const SimNode&) = delete;
 
+  // The machine's number, by which plans, clients and the Network name it.
+  NodeId number() const { return machine_.number; }
+  // The node ID of the latest process. An initial member begins with its number, and a spare with 0.
   NodeId id() const { return id_; }
   Machine& machine() { return machine_; }
   const Machine& machine() const { return machine_; }
@@ -37,8 +55,20 @@ class SimNode final : private Machine::Owner {
   // Starts a process on the disk's files, and runs it until it has a replica or blocks. Throws Violation if the process
   // refuses the files although no fault explains that. REQUIRES: !has_process().
   void Start();
+  // As Start(), but the process passes its open files to `progress` and exits, instead of starting a replica.
+  // REQUIRES: Deploy() was called, and `progress` outlives the process.
+  void StartUntilOpen(StartProgress* progress);
+  // Makes the first start show all rows to NodeListener::Loaded().
+  void LoadRowsInFirstStart() { loads_rows_first_ = true; }
+  // Removes a process that has exited, or whose disk has stopped. Leaves the disk as it is.
+  void EndProcess();
   // Cuts the power or, at random, only kills the process.
   void Crash();
+  // kill -9. The disk can be used afterwards.
+  void Kill();
+  // Replaces the plan's flags, and moves the machine to the addresses in `flags`. From now on the caller decides whether
+  // a failed start is correct. REQUIRES: !has_process().
+  void Deploy(server::Settings flags);
   // Simulates SIGTERM: the process transfers leadership and drains, for at most `timeout`. Crash() is then due. Does
   // nothing if the process is paused or has no replica.
   void Stop(Duration timeout);
@@ -64,11 +94,14 @@ class SimNode final : private Machine::Owner {
   bool is_in_service() const { return joined_ && !given_up(); }
   // Whether Start() is due.
   bool may_start() const { return joined_ && !has_process() && !is_permanently_down(); }
-  // Whether the node has ever opened its files under its ID.
+  // Whether the node has ever opened its files.
   bool has_started() const { return has_started_; }
-  // Whether the machine is waiting for a node ID. Faults must then neither corrupt nor wipe its disk, because the ID
-  // that it would get next belongs to another machine.
-  bool awaits_id() const;
+  // Whether the machine is joining the cluster or repairing itself, and has no new node ID yet.
+  bool awaits_id() const {
+    return joined_ && !is_permanently_down() && (is_repairing_ || id_ == NodeId());
+  }
+  // How many data directories the machine has had. Each wipe and each repair begins another.
+  std::uint64_t directory_count() const { return joined_ ? 1 + directories_lost_ : 0; }
   // Whether the node was given up because of corrupt files, so that another machine may replace it.
   bool has_lost_files() const { return refusals_ >= kRefusalsMax && !has_foreign_identity_; }
 
@@ -76,35 +109,30 @@ class SimNode final : private Machine::Owner {
   const MachineAddresses& addresses() const { return machine_.addresses; }
   // Starts the first process of a spare machine.
   void Join(server::Settings flags);
-  // Whether a JoinCluster request of this machine got no response, and may still arrive.
-  bool joins_in_doubt() const { return machine_.joins_in_doubt > 0; }
+  // Stops the machine permanently.
+  void Retire(std::string reason);
   // Stops the process, so that the next one listens at another peer port. REQUIRES: running().
   void MovePeerPort();
-  bool has_moved() const { return addresses().peer.port != AddressesOf(id_).peer.port; }
+  bool has_moved() const { return addresses().peer.port != AddressesOf(number()).peer.port; }
 
-  // Whether the node has moved its corrupt files aside. It requests a new ID after AllowRejoin().
+  // Whether the node has lost its files or found them corrupt, and requests a new ID.
   bool is_repairing() const { return is_repairing_; }
-  void AllowRejoin();
-  // The new ID that the repair has obtained, after which the process exits; 0 until then.
-  NodeId successor() const { return successor_; }
-  // Moves the disk, flags and addresses of `repaired` to this spare, whose ID the repair has obtained. This is needed
-  // because a SimNode's ID is fixed. REQUIRES: neither node has a process.
-  void InheritMachine(SimNode& repaired);
 
-  // Runs a single-node cluster on the disk, applies `writes` puts, and stops it. A process that starts on these files
-  // has a foreign identity. Does nothing if the node has ever started.
-  void RunStandalone(std::uint64_t writes);
+  // Whether this is an initial member with a static member list and of this release, which has never started.
+  bool MayRunStandalone() const;
+  // Copies the files of a single-node cluster at `revision` from `files`. A process that starts on them has a foreign
+  // identity. REQUIRES: MayRunStandalone().
+  void AdoptStandaloneRun(const Disk& files, Revision revision);
   // Stops the node and wipes its disk, so that it next starts as the real member. REQUIRES: ran_standalone().
   void DiscardStandaloneRun();
   bool ran_standalone() const { return standalone_revision_ != Revision(); }
-  // The revision that RunStandalone() reached.
+  // The revision that the standalone run reached.
   Revision standalone_revision() const { return standalone_revision_; }
-  // A human-readable reason for the last voluntary exit or failed start.
-  const std::string& stop_reason() const { return stop_reason_; }
+  // The last voluntary exit or failed start. Its code is kOk if there was none since Deploy().
+  const server::StartFailure& last_exit() const { return last_exit_; }
+  const std::string& stop_reason() const { return last_exit_.text; }
 
-  // All four do nothing unless the node runs.
-  void AcceptPeer(
-      const SimNode& peer);  // which announces its address, as a real one does when it connects
+  // All three do nothing unless the node runs.
   void Receive(const raft::Message& message);
   void Deliver(SimDriver::ReplicaInput input);
   void PollDiskSpace();
@@ -127,8 +155,10 @@ class SimNode final : private Machine::Owner {
   void WipeAndStartFresh();
   // Calls Wipe(). The next start uses auto-join, and gets a new ID as a repair does.
   void LoseVolume();
-  // Whether the node uses a member's ID without being that member, after WipeAndStartFresh() or RunStandalone().
+  // Whether the node's history is not the one that the Judge models: it uses a member's ID without being that member,
+  // or a drill has forked its cluster.
   bool has_foreign_identity() const { return has_foreign_identity_; }
+  void SetForeignIdentity(bool is_foreign);
   // Corrupts the data that the next start loads into memory, by adding a key. Does nothing to an unwritten store.
   void AlterMemoryInStart() { alter_in_start_ = true; }
   // Whether AlterMemoryInStart() took effect, and the node's data still differs from that of its peers.
@@ -155,27 +185,32 @@ class SimNode final : private Machine::Owner {
   std::optional<server::StartFailure> StartNode(const server::Settings& server) override;
   void BeforeFirstCall() override;
   void Send(raft::Message message) override;
-  bool IsConnected(NodeId peer, const std::string& address) const override;
   void OnEffects(const Effects& effects) override;
   void OnDiskFailure(const absl::Status& status, const char* what) override;
 
   bool BeganWithFirstRelease() const {
-    return settings_.upgrade == 1 || (settings_.upgrade == 2 && id_.value % 2 == 0);
+    return settings_.upgrade == 1 || (settings_.upgrade == 2 && number().value % 2 == 0);
   }
-  bool BeganWithOlderVersion() const { return settings_.upgrade >= 3 && id_.value % 2 == 0; }
+  bool BeganWithOlderVersion() const { return settings_.upgrade >= 3 && number().value % 2 == 0; }
   std::uint32_t older_version() const {
     return settings_.upgrade == 3 ? raft::kRulesOfRelease02 : raft::kRulesOfRelease03;
   }
   bool is_permanently_down() const {
-    return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax ||
-           successor_ != NodeId();
+    return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax;
   }
   void Launch(bool cut);
   server::StartFailure Failed(const server::StartFailure& failure);
   absl::Status StatusOf(const server::StartFailure& failure) const;
   void StopNotJoined(const server::StartFailure& failure);
   // Makes the process exit after the current event.
-  void Exit(std::string reason);
+  void Exit(std::string reason, server::ExitCode code = server::ExitCode::kFailure);
+  storage::Data DataToLoad() const;
+  void GiveUp();
+  void Expelled(const std::string& why);
+  void BeginRepair(std::string reason);
+  std::optional<server::StartFailure> Identify(const server::Settings& server);
+  bool is_spare() const { return number().value > InitialMemberCount(settings_); }
+  bool keeps_member_file() const { return settings_.node_tasks != 0 || settings_.repair != 0; }
   template <typename... Arguments>
   void Notify(const Arguments&... arguments) {
     machine_.listeners.Notify(arguments...);
@@ -193,10 +228,9 @@ class SimNode final : private Machine::Owner {
   // An operator may miss that a node was removed, and start it again.
   static constexpr int kRemovalExitsMax = 2;
 
-  const NodeId id_;
+  NodeId id_;
   const Settings settings_;
   ReplicaConfig config_;
-  const Incarnation standalone_incarnation_;
   MachineContext world_;
   Random election_random_;
   Random crash_random_;
@@ -204,27 +238,38 @@ class SimNode final : private Machine::Owner {
 
   bool is_stopping_ = false;
   bool exits_voluntarily_ = false;
-  std::string stop_reason_;
+  server::StartFailure last_exit_{.code = server::ExitCode::kOk};
+  bool is_deployed_ = false;
+  bool loads_rows_first_ = false;
   bool has_started_ = false;
-  bool joined_ = true;
+  bool joined_ = false;
   std::optional<std::string> reported_failure_;  // listeners know of this start failure
-  bool has_diverged_ = false;                    // and has marked its disk
+  bool has_diverged_ = false;                    // or was expelled, and may have marked its disk
   bool is_repairing_ = false;
-  bool may_rejoin_ = false;
-  NodeId successor_;
+  std::uint64_t directories_lost_ = 0;
   int removal_exits_ = 0;
   int refusals_ = 0;  // starts that have refused the files since the last success
   bool disk_is_gone_ = false;
   bool has_foreign_identity_ = false;
-  Revision standalone_revision_;  // 0 without RunStandalone()
+  Revision standalone_revision_;  // 0 without a standalone run
   bool alter_in_start_ = false;
   bool has_altered_data_ = false;
   std::uint64_t cut_in_start_ = 0;
   std::optional<DiskFault> fault_in_start_;
-  std::unique_ptr<net::Monitor> repair_turn_;  // a repair waits here for AllowRejoin()
-  SimDriver* driver_ = nullptr;                // null unless the machine serves
-  Machine machine_;                            // last: its tasks use the other members
+  StartProgress* progress_ = nullptr;  // null unless the process began with StartUntilOpen()
+  SimDriver* driver_ = nullptr;        // null unless the machine serves
+  Machine machine_;                    // last: its tasks use the other members
 };
+
+// The machines of a world, by number - 1.
+using Nodes = std::vector<std::unique_ptr<SimNode>>;
+
+// Returns the first machine whose node has `id`, or null. A member may have none: its machine has not started yet, or has
+// another ID by now.
+const SimNode* FindNode(const Nodes& nodes, NodeId id);
+
+// Handles a kDeliver or kLinkReady event.
+void HandleNetworkEvent(const Event& event, Network& network, const Nodes& nodes);
 
 }  // namespace lockstep::sim
 

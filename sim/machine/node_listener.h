@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/heap.h"
 
 namespace lockstep::server {
 class Field;
@@ -77,9 +78,10 @@ class NodeListener {
   virtual void IdentityChanged(const SimNode&) {}
   // A fault may have corrupted the node's data in memory, or that corruption may have ended.
   virtual void DataAltered(const SimNode&) {}
-  // The node was started by mistake as a single-node cluster (SimNode::RunStandalone()). Its files are about to be
+  // The node was started by mistake as a single-node cluster (SimNode::ran_standalone()). Its files are about to be
   // wiped, so that it can start as the real member.
   virtual void StandaloneRunEnds(const SimNode&) {}
+  // The node has no data any more: its disk was wiped, or it has a new ID.
   virtual void DiskEmptied(const SimNode&) {}
   // The process logs a warning or an error.
   virtual void Warns(const SimNode&, std::string_view /*event*/,
@@ -180,6 +182,7 @@ class NodeListeners {
   template <typename... Parameters, typename... Arguments>
   void Notify(void (NodeListener::*method)(const SimNode&, Parameters...),
               const Arguments&... arguments) const {
+    const HeapScope unmeasured(nullptr);
     for (NodeListener* listener : all_) {
       (listener->*method)(*node_, arguments...);
     }
@@ -189,6 +192,7 @@ class NodeListeners {
   void Notify(NodeListener::FrequentCallback callback,
               void (NodeListener::*method)(const SimNode&, Parameters...),
               const Arguments&... arguments) {
+    const HeapScope unmeasured(nullptr);
     std::vector<NodeListener*>& subscribers = subscribers_[callback];
     for (auto listener = subscribers.begin(); listener != subscribers.end();) {
       ((*listener)->*method)(*node_, arguments...);

@@ -18,6 +18,7 @@ server::AdmissionLimits WithSettings(server::AdmissionLimits limits,
                                      const server::Settings& settings) {
   const ReplicaConfig& config = settings.core;
   limits.slow_request = settings.slow_request;
+  limits.response_bytes_max = std::min(limits.response_bytes_max, settings.response_bytes_max);
   limits.pending_requests_max =
       std::min(limits.pending_requests_max, config.limits.pending_requests_max);
   limits.uncommitted_bytes_max =
@@ -54,6 +55,10 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   // Only the clients of such plans expect that a compaction may interrupt a range.
   if (settings.reply_bytes_max < Settings().reply_bytes_max && random.Child(2).Chance(1, 2)) {
     thresholds.streamed_range_bytes = 500;
+  }
+  if (settings.memory_bytes != 0) {
+    thresholds.streamed_range_bytes = ReplicaConfigOf(settings, NodeId{1}).exclusive_read_bytes;
+    thresholds.cached_tokens_max = 2;  // a cache that is still filling looks like a leak
   }
   if (settings.tiny_thresholds == 0) {
     return limits;
@@ -118,9 +123,10 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .crypto = &crypto_,
                .verifies_peers = limits.verifies_peers,
                .incarnation = driver_.replica().node().config().incarnation,
-               .links = [this] { return Stats(); },
+               .links = [this] { return links_.Stats(); },
                .started = process_.Now(),
-               .log = &log_},
+               .log = &log_,
+               .pin_value_files = [this] { return driver_.PinValueFiles(); }},
       services_(&context_, [this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {
           task();
@@ -128,7 +134,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
         });
       }) {
   directory_.SetMembership(driver_.replica().node().membership().membership);
-  directory_.SetTransport(this);
+  directory_.SetTransport(&links_);
 }
 
 void NodeServices::Listen() {
@@ -154,16 +160,6 @@ void NodeServices::Listen() {
           .timeouts = limits_.read_timeouts,
           .check_credentials = settings_.client_cert_auth ? services_.CredentialCheck() : nullptr,
           .denied_requests = limits_.denied_requests});
-}
-
-// Raft's messages go by node ID, so the stream need not stay open.
-void NodeServices::AcceptPeer(NodeId peer, const server::Address& address) {
-  if (server::Address& last = announced_[peer]; last != address) {
-    last = address;
-    for (const bool is_open : {true, false}) {
-      directory_.SetInbound({peer, address.ToString()}, is_open);
-    }
-  }
 }
 
 void NodeServices::ClosePorts() {
@@ -216,6 +212,13 @@ std::string NodeServices::HeldResources() const {
       {"queued requests", counts.requests},
       {"bytes of queued requests", counts.request_bytes},
       {"bytes of responses", counts.response_bytes},
+      {"bytes for small responses", driver_.memory().used(MemoryAccount::kSmallResponses)},
+      {"bytes for large responses", driver_.memory().used(MemoryAccount::kLargeResponses)},
+      {"bytes for large values", driver_.memory().used(MemoryAccount::kLargeValues)},
+      {"bytes for requests", driver_.memory().used(MemoryAccount::kRequests)},
+      {"bytes for connections", driver_.memory().used(MemoryAccount::kConnections)},
+      {"claim on memory", driver_.memory().has_claim() ? 1 : 0},
+      {"bytes for events", driver_.memory().used(MemoryAccount::kEvents)},
       {"requests of the replica", driver_.replica().pending_requests()},
       {"watches", static_cast<std::uint64_t>(watches_)},
       {"watches in the activity table", context_.dispatcher->activity().watches()},
@@ -228,21 +231,6 @@ std::string NodeServices::HeldResources() const {
     }
   }
   return "";
-}
-
-std::vector<server::PeerLinkStats> NodeServices::Stats() const {
-  std::vector<server::PeerLinkStats> links;
-  for (const server::PeerTarget& peer : peers_) {
-    const auto reached = std::ranges::find_if(peer.addresses, [&](const std::string& address) {
-      return machine_.owner.IsConnected(peer.id, address);
-    });
-    const bool connected = reached != peer.addresses.end();
-    links.push_back({.peer = peer.id,
-                     .address = connected ? *reached : peer.addresses.front(),
-                     .addresses = peer.addresses,
-                     .connected = connected});
-  }
-  return links;
 }
 
 }  // namespace lockstep::sim

@@ -6,7 +6,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -18,6 +17,7 @@
 #include "server/node/runtime/peer_directory.h"
 #include "sim/base/process.h"
 #include "sim/machine/driver.h"
+#include "sim/machine/peer_links.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/machine/server_settings.h"
@@ -43,7 +43,7 @@ struct ServiceLimits {
 // Scales times to the run's election timeout. With Settings::tiny_thresholds, sizes are tiny at random.
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random);
 
-class NodeServices final : private server::PeerLinks, private server::RequestMetrics {
+class NodeServices final : private server::RequestMetrics {
  public:
   // `machine` must outlive this.
   NodeServices(Machine& machine, server::Settings settings, Replica replica,
@@ -57,13 +57,13 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   // Counts requests in `metrics`, which must outlive this.
   void ExportTo(server::RequestMetrics* metrics) { exported_ = metrics; }
   void StartTasks() { services_.StartTasks(&log_); }
-  // Records the address that a peer announces, unless it has announced that address last.
-  void AcceptPeer(NodeId peer, const server::Address& address);
   // Shuts down as lockstepd does on SIGTERM, and then calls `exit`.
   void Stop(Duration timeout, std::function<void()> exit);
 
   SimDriver& driver() { return driver_; }
   const SimDriver& driver() const { return driver_; }
+  SimPeerLinks& links() { return links_; }
+  const SimPeerLinks& links() const { return links_; }
   const server::Settings& settings() const { return settings_; }
   const server::ServiceContext& context() const { return context_; }
   // Describes a resource that is still held for clients. Returns "" if there is none.
@@ -71,8 +71,6 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
 
  private:
   void ClosePorts();
-  void SetPeers(const std::vector<server::PeerTarget>& peers) override { peers_ = peers; }
-  std::vector<server::PeerLinkStats> Stats() const override;
 
   void CountRequest(server::Method method, absl::StatusCode code, Duration took) override {
     Export(&RequestMetrics::CountRequest, method, code, took);
@@ -103,8 +101,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   server::EventLog& log_;
   SimTransport transport_;
   SimCrypto crypto_;
-  std::vector<server::PeerTarget> peers_;
-  std::map<NodeId, server::Address> announced_;
+  SimPeerLinks links_{machine_, settings_};
   server::PeerDirectory directory_;
   server::RequestMetrics* exported_ = nullptr;
   std::int64_t watches_ = 0;

@@ -36,18 +36,28 @@ void SimNode::Start() {
   machine_.process().Start([this, cut] { Launch(cut > 0); });
 }
 
+void SimNode::StartUntilOpen(StartProgress* progress) {
+  progress_ = progress;
+  Start();
+}
+
 void SimNode::Launch(bool cut) {
   server::Settings server = machine_.flags;
-  server.expects_data = has_started_ && !(is_repairing_ && disk_is_gone_);
-  server.repair = server.repair && !has_foreign_identity_;
   reported_failure_.reset();
   const auto result = server::StartMember(machine_.launcher(), &server);
   const auto* failure = std::get_if<server::StartFailure>(&result);
   // A task that is killed while it joins another one runs on, with a disk that fails.
-  if (failure == nullptr || successor_ != NodeId() || !machine_.process().alive()) {
+  if (failure == nullptr || exits_voluntarily_ || !machine_.process().alive()) {
     return;
   }
-  if (failure->code == server::ExitCode::kNotJoined && !disk().crashed()) {
+  if (is_deployed_) {
+    return Exit(failure->text, failure->code);
+  }
+  const bool is_expelled = failure->code == server::ExitCode::kExpelled;
+  if (is_expelled && !is_repairing_ && !disk().crashed()) {
+    return Expelled(failure->text);
+  }
+  if ((is_expelled || failure->code == server::ExitCode::kNotJoined) && !disk().crashed()) {
     return StopNotJoined(*failure);
   }
   const absl::Status status = StatusOf(*failure);
@@ -78,86 +88,100 @@ void SimNode::StopNotJoined(const server::StartFailure& failure) {
     return;
   }
   if (is_repairing_ || machine_.flags.bootstraps()) {
-    refusals_ = kRefusalsMax;
-    Notify(&NodeListener::GivenUp);
+    GiveUp();
   }
   // Otherwise the operator restarts the machine without a member to replace.
   machine_.flags.join_replaces = {};
 }
 
-// A SimNode's ID is fixed, so machines must get their IDs in order: a repair waits for its turn.
 void SimNode::BeforeFirstCall() {
+  const std::string path = flags().data_dir + "/" + server::kJoinRecordName;
   const std::optional<server::JoinRecord> record =
-      disk().Exists(server::kJoinRecordName)
-          ? server::ParseJoinRecord(disk().Content(server::kJoinRecordName))
-          : std::nullopt;
-  if (!record.has_value() || record->files_made ||
-      (record->repairs == NodeId() && !(is_repairing_ && disk_is_gone_))) {
-    return;
+      disk().Exists(path) ? server::ParseJoinRecord(disk().Content(path)) : std::nullopt;
+  if (record.has_value() && !record->files_made && record->repairs != NodeId() && !is_repairing_) {
+    ++directories_lost_;
+    BeginRepair(record->corruption);
   }
-  if (!std::exchange(is_repairing_, true)) {
-    refusals_ = 0;
-    stop_reason_ = record->corruption;
-    Notify(&NodeListener::GivenUp);
-  }
-  repair_turn_ = machine_.process().NewMonitor();
-  const net::MonitorLock lock(*repair_turn_);
-  repair_turn_->Await(Instant::Never(), [this] { return may_rejoin_; });
 }
 
 void SimNode::LoseVolume() {
-  Wipe();
+  Crash();
+  EmptyDisk();
   world_.probes.Count(Probe::kVolumeLost);
-  machine_.flags = AutoJoinSettings(settings_, id_, machine_.addresses);
+  machine_.flags = AutoJoinSettings(settings_, number(), machine_.addresses);
+  BeginRepair("its volume is lost");
+}
+
+void SimNode::BeginRepair(std::string reason) {
   is_repairing_ = true;
   refusals_ = 0;
-  stop_reason_ = "its volume is lost";
+  last_exit_.text = std::move(reason);
   Notify(&NodeListener::GivenUp);
 }
 
-void SimNode::AllowRejoin() {
-  may_rejoin_ = true;
-  if (repair_turn_ != nullptr) {
-    repair_turn_->NotifyAll();
+// Adopts the node ID that the process has found.
+std::optional<server::StartFailure> SimNode::Identify(const server::Settings& server) {
+  if (disk_is_gone_) {
+    return std::nullopt;  // the start must fail
   }
+  // Until a leader accepts the repair, the old files are in place and name the old ID.
+  const bool has_old_id = is_repairing_ ? server.node_id <= id_ : server.node_id < id_;
+  if (has_old_id && !is_deployed_ &&
+      (disk().may_have_forgotten() ||
+       (is_repairing_ && disk().MayBeCorrupt(server::kJoinRecordName)))) {
+    Retire(std::string(server::kJoinRecordName) + ": the record of its repair is lost");
+    return last_exit_;
+  }
+  Notify(&NodeListener::Identified, server);
+  if (std::exchange(id_, server.node_id) != server.node_id) {
+    has_diverged_ = has_altered_data_ = false;
+    removal_exits_ = 0;
+    Notify(&NodeListener::DiskEmptied);
+  }
+  if (std::exchange(is_repairing_, false)) {
+    world_.probes.Count(Probe::kNodeRepaired);
+  }
+  return std::nullopt;
+}
+
+storage::Data SimNode::DataToLoad() const {
+  if (progress_ != nullptr) {
+    return storage::Data::kIndexIfLarge;
+  }
+  if (has_altered_data_ || alter_in_start_ || (loads_rows_first_ && !has_started_)) {
+    return storage::Data::kRows;
+  }
+  return settings_.starts_from_index != 0 ? storage::Data::kIndex : storage::Data::kMachine;
 }
 
 std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& server) {
-  const bool has_old_id = is_repairing_ ? server.node_id == id_ : server.node_id != id_;
-  // Until a leader accepts the repair, the old files are in place and name the old ID.
-  if (has_old_id && (disk().may_have_forgotten() ||
-                     (is_repairing_ && disk().MayBeCorrupt(server::kJoinRecordName)))) {
-    Exit(std::string(server::kJoinRecordName) + ": the record of its repair is lost");
-    refusals_ = kRefusalsMax;
-    return server::StartFailure{.text = stop_reason_};
-  }
-  if (!disk_is_gone_ || is_repairing_) {
-    Notify(&NodeListener::Identified, server);
-  }
-  if (is_repairing_) {
-    successor_ = server.node_id;
-    Exit("it is node " + std::to_string(successor_.value) + " from now on");
-    return server::StartFailure{.text = stop_reason_};
+  if (std::optional<server::StartFailure> failure = Identify(server)) {
+    return failure;
   }
   auto opened =
       server::OpenNodeFiles(machine_.launcher().host(), server, &machine_.launcher().log(),
-                            static_cast<std::uint64_t>(settings_.page_bytes),
-                            has_altered_data_ || alter_in_start_ ? storage::Data::kRows
-                            : settings_.starts_from_index != 0   ? storage::Data::kIndex
-                                                                 : storage::Data::kMachine);
+                            static_cast<std::uint64_t>(settings_.page_bytes), DataToLoad());
+  if (progress_ != nullptr) {
+    progress_->reached_databases = true;
+  }
   if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
-    if (!disk().crashed() && !has_diverged_) {
+    if (!disk().crashed() && !has_diverged_ && !is_deployed_) {
       Notify(&NodeListener::StorageFailed, StatusOf(*failure), "opening the node's files");
     }
     return Failed(*failure);
   }
+  if (progress_ != nullptr) {
+    progress_->opened.emplace(OpenedNode{server, std::get<server::OpenedFiles>(std::move(opened))});
+    Exit("", server::ExitCode::kOk);
+    return std::nullopt;
+  }
   has_started_ = true;
+  machine_.flags.expects_data |= !is_deployed_;
   if (BeganWithFirstRelease() && restart_count() == 1) {
     world_.probes.Count(Probe::kUpgraded);
   }
   auto& [wal_lock, store, stored] = std::get<server::OpenedFiles>(opened);
-  config_ = ReplicaConfigOf(settings_, id_);
-  config_.raft.cluster = server.cluster_id();
+  config_ = server.replica();
   config_.raft.incarnation = store.incarnation();
   if (settings_.own_limits != 0) {
     DrawLimits(settings_, limits_random_.Child(restart_count()), &config_);
@@ -188,7 +212,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   running.core = config_;
   machine_.Serve(running, *std::move(replica), std::move(store),
                  DrawServiceLimits(settings_, limits_random_.Child(restart_count()).Child(100)),
-                 settings_.node_tasks != 0 || settings_.repair != 0);
+                 keeps_member_file());
   driver_ = &machine_.services().driver();
   // Clients know only the addresses of the real cluster, so a standalone node does not listen.
   if (!ran_standalone()) {
@@ -219,14 +243,11 @@ void SimNode::Join(server::Settings flags) {
   Start();
 }
 
-void SimNode::InheritMachine(SimNode& repaired) {
-  world_.probes.Count(Probe::kNodeRepaired);
-  disk().CopyFilesOf(repaired.machine_.disk);
-  repaired.EmptyDisk();
-  machine_.flags = repaired.machine_.flags;
-  machine_.addresses = repaired.machine_.addresses;
-  machine_.joins_in_doubt = repaired.machine_.joins_in_doubt;
-  joined_ = true;
+void SimNode::Deploy(server::Settings flags) {
+  machine_.addresses = {flags.peer_address(), flags.client_address()};
+  machine_.flags = std::move(flags);
+  last_exit_ = {.code = server::ExitCode::kOk};
+  joined_ = is_deployed_ = true;
 }
 
 void SimNode::MovePeerPort() {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/base/heap.h"
 #include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
@@ -108,6 +109,7 @@ void RpcNetwork::ToServer(const Connection& connection, std::function<void(RpcPo
 }
 
 void RpcNetwork::ToClient(const Connection& connection, std::function<void()> deliver) {
+  const HeapScope unmeasured(nullptr);
   if (const std::optional<SimTime> arrival = Arrival(connection, /*to_server=*/false)) {
     scheduler_.Call(*arrival, [this, connection, deliver = std::move(deliver)] {
       if (connection->reader == nullptr) {
@@ -121,6 +123,7 @@ void RpcNetwork::ToClient(const Connection& connection, std::function<void()> de
 }
 
 void RpcNetwork::EndAtClient(const Connection& connection, net::CallStatus status) {
+  const HeapScope unmeasured(nullptr);
   ReportStage(*connection, CallStage::kResponded);
   ToClient(connection, [connection, status = std::move(status)] { connection->end = status; });
 }

@@ -47,6 +47,8 @@ struct Caller {
   std::uint64_t connection = 0;
   bool is_stalled = false;  // it reads nothing, and its flow-control window is empty
   std::function<void(CallStage)> on_stage = nullptr;  // for the trace
+  // With `is_stalled`: the messages of its streams stay in the port's memory, as they do in lockstepd.
+  bool keeps_messages_at_port = false;
 };
 
 struct RpcConnection;

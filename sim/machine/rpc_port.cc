@@ -76,18 +76,33 @@ class RpcPort::ServerCall final : public rpc::Client {
     if (finished_) {
       return;
     }
-    if (!is_full()) {
-      last_read = port_.process_.Now();
+    CountUnread(message.size());
+    if (caller().keeps_messages_at_port) {
+      buffer_ += message;
+      return;
     }
-    unread_ += message.size();
-    if (is_full()) {
-      port_.ScheduleTick();
-    }
-    port_.network_.trace_.Add(message.size());
+    const HeapScope unmeasured(nullptr);
     port_.network_.ToClient(connection_,
                             [to = connection_, bytes = std::string(message)]() mutable {
                               to->responses.push_back(std::move(bytes));
                             });
+  }
+
+  void BeginMessage(std::size_t bytes) override {
+    const HeapScope unmeasured(nullptr);
+    if (!caller().keeps_messages_at_port) {
+      Client::BeginMessage(bytes);
+    }
+  }
+
+  void SendPart(std::unique_ptr<rpc::MessageTail> part) override {
+    if (!caller().keeps_messages_at_port) {
+      const HeapScope unmeasured(nullptr);  // the client assembles the message
+      Client::SendPart(std::move(part));
+    } else if (!finished_) {
+      CountUnread(part->bytes());
+      parts_.push_back(std::move(part));
+    }
   }
 
   void Finish(rpc::Status status) override {
@@ -109,10 +124,17 @@ class RpcPort::ServerCall final : public rpc::Client {
   }
 
   std::size_t waiting_bytes() const override {
+    if (caller().keeps_messages_at_port) {
+      return unread_;
+    }
     return unread_ * kWritableBelowBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
   }
 
-  bool is_full() const { return waiting_bytes() > kWritableBelowBytes || unsent != nullptr; }
+  bool AwaitDelivery() override { return is_full(); }
+  bool is_full() const {
+    return waiting_bytes() > (caller().keeps_messages_at_port ? 0 : kWritableBelowBytes) ||
+           unsent != nullptr;
+  }
 
   void Acknowledge(std::size_t bytes) {
     const bool was_full = is_full();
@@ -150,11 +172,24 @@ class RpcPort::ServerCall final : public rpc::Client {
   bool has_message = false;
 
  private:
+  void CountUnread(std::size_t bytes) {
+    if (!is_full()) {
+      last_read = port_.process_.Now();
+    }
+    unread_ += bytes;
+    if (is_full()) {
+      port_.ScheduleTick();
+    }
+    port_.network_.trace_.Add(bytes);
+  }
+
   RpcPort& port_;
   const RpcNetwork::Connection connection_;
   const Headers headers_;
   const std::string peer_;
   std::size_t unread_ = 0;
+  std::string buffer_;
+  std::vector<std::unique_ptr<rpc::MessageTail>> parts_;
   bool finished_ = false;
 };
 
@@ -189,6 +224,7 @@ RpcPort::ServerCall* RpcPort::Find(std::uint64_t id) const {
 void RpcPort::Open(const RpcNetwork::Connection& connection, const std::string& method,
                    const Headers& headers, std::optional<Duration> timeout) {
   accepted_.erase(connection->id);
+  ++calls_begun_;
   ServerCall& call =
       *(calls_[connection->id] = std::make_unique<ServerCall>(*this, connection, headers));
   const auto found = options_.methods.find(method);
@@ -276,7 +312,10 @@ void RpcPort::Tick() {
       ScheduleTick();
       continue;
     }
-    if (is_stream && last_crowded_ < call->last_read) {
+    // Lists and data may need the memory of the saturated phase's paused watchers.
+    // A RangeStream competes with lists instead.
+    if (is_stream && !call->method->first.ends_with("/RangeStream") &&
+        last_crowded_ < call->last_read && !call->caller().keeps_messages_at_port) {
       throw Violation(
           "watch-resumption",
           absl::StrCat("node ", machine().value, " reset an unread call of ", call->method->first,
@@ -420,6 +459,7 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
     return;
   }
   if (call.status.ok()) {
+    const HeapScope unmeasured(nullptr);  // the client assembles the message
     while (call.tail != nullptr) {
       call.ContinueMessage(&call.message);
     }

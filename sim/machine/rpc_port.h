@@ -54,6 +54,7 @@ class RpcPort final : public server::rpc::CallReturn {
 
   NodeId machine() const { return options_.machine; }
   const server::rpc::Methods& methods() const { return options_.methods; }
+  std::uint64_t calls_begun() const { return calls_begun_; }
   std::size_t open_calls() const { return calls_.size(); }
   // Returns the method of an open call that may wait for entries without a deadline, such as a watch; empty if there is
   // none. With `requires_leader`, only calls with that header count. A stream that needs a credential check counts only if
@@ -106,7 +107,8 @@ class RpcPort final : public server::rpc::CallReturn {
   Options options_;
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
-  std::list<std::shared_ptr<server::rpc::Call>> returned_;      // until Respond()
+  std::uint64_t calls_begun_ = 0;
+  std::list<std::shared_ptr<server::rpc::Call>> returned_;  // until Respond()
   std::set<std::uint64_t> reads_;  // Range calls that have not been returned
   std::optional<Instant> last_leaderless_watch_;
   SimTime last_timed_out_write_;

@@ -16,10 +16,9 @@ constexpr char kDomain[] = "cluster.test";
 std::string EtcdNameOf(const server::Address& peer) { return "etcd-" + peer.host; }
 
 server::Settings CommonSettings(const Settings& settings, NodeId id) {
-  server::Settings server;
+  server::Settings server = ServerLimitsOf(settings, id);
   server.data_dir = "/";
   server.repair = settings.repair != 0;
-  server.core = ReplicaConfigOf(settings, id);
   if (settings.backup_interval_us != 0) {
     server.backup_dir = "/backups";
     server.backup_interval = Microseconds(settings.backup_interval_us);

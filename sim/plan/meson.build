@@ -9,6 +9,7 @@ sim_cold_src += files(
   'generate/membership.cc',
   'generate/operations.cc',
   'generate/program.cc',
+  'generate/saturated.cc',
   'generate/scenarios.cc',
   'plan.cc',
   'setting_fields.cc',

@@ -25,8 +25,9 @@ Settings ProgramSettings() {
           .serves_program = true};
 }
 
-ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
-  ReplicaConfig config;
+server::Settings ServerLimitsOf(const Settings& settings, NodeId id) {
+  server::Settings server;
+  ReplicaConfig& config = server.core = {};
   config.raft.cluster = kCluster;
   config.raft.id = id;
   for (const SettingField& field : SettingFields()) {
@@ -38,6 +39,8 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
       settings.lease_reads == 1 || (settings.lease_reads == 2 && id.value % 2 == 1);
   config.raft.fast_failover = settings.fast_failover != 0;
   config.raft.early_election = settings.early_election != 0;
+  config.raft.spills_log = settings.spills_log != 0;
+  config.raft.spill_bytes_max = settings.spills_log == 1 ? 0 : config.raft.spill_bytes_max;
   config.read_bytes_max = config.bounds.reply_bytes_max;
   config.state_machine = StateMachineOf(settings);
   config.history_revisions_interval = config.raft.election_timeout * 4;
@@ -47,7 +50,20 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
     config.digest_interval = 8;       // runs are short
     config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
   }
-  return config;
+  if (settings.memory_bytes != 0) {
+    server.memory_bytes_max = static_cast<std::uint64_t>(settings.memory_bytes);
+    server::ApplyMemoryCeiling(&server);
+    // As on the smallest real machine.
+    config.limits.request_bytes_max =
+        std::min(config.limits.request_bytes_max, server.memory_bytes_max / 40);
+    config.watch_limits.event_bytes_max =
+        std::min(config.watch_limits.event_bytes_max, server.memory_bytes_max / 64);
+  }
+  return server;
+}
+
+ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
+  return ServerLimitsOf(settings, id).core;
 }
 
 const StateMachineType* StateMachineOf(const Settings& settings) {
@@ -123,6 +139,11 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
     raft.snapshot_log_growth_max = 200;
   }
 
+  raft.spills_log &= random.Child(5).Chance(3, 4);
+  if (random.Child(6).Chance(1, 2)) {
+    raft.spill_bytes_max = 2000;
+  }
+
   if (random.Child(20).Chance(1, 2)) {
     config->history_revisions -= config->history_revisions / 2;
     config->history_revisions_interval = config->history_revisions_interval / 2;
@@ -147,7 +168,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->large_reads_bytes_max, {2 * config->large_reads_bytes_max});
   draw(&config->scrub_bytes_per_second, {0, 100});
   shorten({&config->maintenance_interval});
-  // No run reaches these four.
+  // Only plans with memory_bytes reach such limits.
   draw(&config->index_bytes_max, {1 << 30});
   draw(&config->watch_limits.revision_bytes_max, {1 << 28});
   if (config->read_bytes_max == kv::kReplyBytesMax) {
@@ -157,7 +178,10 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
 
   draw(&config->slice_units, {2 * config->slice_units});
   draw(&config->exclusive_read_bytes, {2 * config->exclusive_read_bytes});
-  draw(&config->read_and_index_bytes_max, {1 << 30});  // no run reaches it
+  draw(&config->read_and_index_bytes_max, {1 << 30});
+  if (settings.memory_bytes == 0) {  // so that writes reserve their responses during faults too
+    draw(&config->memory_bytes_max, {1 << 30});
+  }
 }
 
 std::size_t Minority(const Settings& settings) {

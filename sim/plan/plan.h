@@ -14,6 +14,7 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "server/node/base/settings.h"
 #include "sim/base/sim_time.h"
 #include "sim/plan/fault.h"
 #include "sim/plan/operation.h"
@@ -61,6 +62,7 @@ struct Settings {
   std::int64_t snapshot_bytes_per_second = kCoreDefaults.raft.snapshot_bytes_per_second;
   std::int64_t snapshot_kept_us = 60'000'000;
   std::int64_t snapshot_log_bytes_max = kCoreDefaults.raft.snapshot_log_bytes_max;
+  std::int64_t spills_log = 0;  // 1: for live followers; 2: also for silent ones
   std::int64_t checkpoint_entries = kCoreDefaults.checkpoint_entries;
   std::int64_t checkpoint_bytes = kCoreDefaults.checkpoint_bytes;
   std::int64_t pending_requests_max = kCoreDefaults.limits.pending_requests_max;
@@ -137,9 +139,32 @@ struct Settings {
   std::int64_t page_bytes = 4096;                  // SQLite page size: 512, 1024, 2048 or 4096
   std::int64_t sector_bytes = 512;                 // torn or corrupted as a unit: 512 or 4096
   std::int64_t disk_reserve_bytes = 16 << 20;      // with less free space no data is added
-  // 0 or 1: nodes with corrupt files repair themselves, and get the IDs of the spares. A node that
+  // 0 or 1: nodes with corrupt files repair themselves, and get new IDs. A node that
   // cannot is replaced by the next spare.
   std::int64_t repair = 0;
+
+  // The size of each machine. 0: unlimited.
+  std::int64_t memory_bytes = 0;
+  std::int64_t disk_bytes = 0;
+  std::int64_t open_files = 0;
+  std::int64_t disk_bytes_per_second = 0;
+
+  // The saturated phase (sim/world/saturation.h), and its numbers of clients.
+  std::int64_t saturated_rounds = 0;
+  std::int64_t saturated_round_us = 1'000'000;
+  std::int64_t saturated_keys = 64;
+  std::int64_t saturated_value_bytes = 1000;
+  std::int64_t writers = 0;
+  std::int64_t listers = 0;
+  std::int64_t visitors = 0;
+  std::int64_t paused_watchers = 0;
+  std::int64_t paused_listers = 0;
+  std::int64_t paused_writers = 0;
+  std::int64_t bulk_keys = 0;
+  std::int64_t filling_key_bytes = 0;
+  std::int64_t absence_us = 0;
+  std::int64_t repeats_faults = 0;  // 0 or 1
+  std::int64_t contests = 0;        // 1: with greedy clients; 2: with paused clients
 
   std::int64_t buggify = 0;  // a bit for each BuggifyPoint
 
@@ -215,6 +240,8 @@ struct Plan {
   friend bool operator==(const Plan&, const Plan&) = default;
 };
 
+// Returns the limits of node `id`. With Settings::memory_bytes, they are derived as in lockstepd.
+server::Settings ServerLimitsOf(const Settings& settings, NodeId id);
 ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
 
 // Returns the state machine of the plan's application, or null.

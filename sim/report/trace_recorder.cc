@@ -7,6 +7,7 @@
 #include "core/raft/node.h"
 #include "sim/check/judge/judge.h"
 #include "sim/machine/node.h"
+#include "sim/machine/node_services.h"
 #include "sim/report/data_trace.h"
 #include "sim/trace/describe.h"
 
@@ -75,7 +76,7 @@ std::string DescribeOperation(const history::Operation& record) {
 }
 
 Event CrashEvent(const SimNode& node, const char* what, std::string text) {
-  return {.kind = Kind::kCrash, .what = what, .node = node.id(), .text = std::move(text)};
+  return {.kind = Kind::kCrash, .what = what, .node = node.number(), .text = std::move(text)};
 }
 
 // Explains why the message should not have reached `target`. Returns "" for a correctly addressed message.
@@ -110,6 +111,7 @@ void TraceRecorder::RecordExecutions() {
     for (Event& event : ExecutionOf(executed_, judge_->canonical(), reference)) {
       event.at = scheduler_.now();
       event.text = EscapeBinary(event.text);
+      event.node = MachineOf(event.node);
       trace_.Tell(event);
     }
   }
@@ -117,11 +119,18 @@ void TraceRecorder::RecordExecutions() {
 
 // ---- Nodes
 
+NodeId TraceRecorder::MachineOf(NodeId id) const {
+  const auto found = machines_.find(id);
+  return found == machines_.end() ? id : found->second;
+}
+
 void TraceRecorder::Loaded(const SimNode& machine, const StoredState& stored) {
   if (!on()) {
     return;
   }
-  const NodeId node = machine.id();
+  const NodeId node = machine.number();
+  machines_[machine.id()] = node;
+  At(node).id = machine.id();
   At(node).runs = true;
   At(node).recorded.reset();
   At(node).serving.clear();
@@ -133,13 +142,15 @@ void TraceRecorder::Loaded(const SimNode& machine, const StoredState& stored) {
           .index = log.base.index,
           .base_term = log.base.term,
           .entries = DescribeEntries(log.entries),
-          .text = "starts at index " + Number(stored.image.summary.applied_index.value) + " with " +
+          .text = "starts" +
+                  (machine.id() == node ? "" : " as node " + Number(machine.id().value)) +
+                  " at index " + Number(stored.image.summary.applied_index.value) + " with " +
                   Number(log.entries.size()) + (log.entries.size() == 1 ? " entry" : " entries") +
                   ", term " + Number(log.hard_state.current_term.value)});
 }
 
 void TraceRecorder::Stops(const SimNode& node, bool power_cut) {
-  At(node.id()).runs = false;
+  At(node.number()).runs = false;
   if (node.exits_voluntarily()) {
     Record(CrashEvent(node, "stop", "stops: " + node.stop_reason()));
   } else if (power_cut) {
@@ -154,20 +165,20 @@ void TraceRecorder::GivenUp(const SimNode& node) {
 }
 
 void TraceRecorder::Paused(const SimNode& node) {
-  At(node.id()).paused = true;
-  Record({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
+  At(node.number()).paused = true;
+  Record({.kind = Kind::kPause, .node = node.number(), .text = "pauses"});
 }
 
 void TraceRecorder::Resumed(const SimNode& node) {
-  At(node.id()).paused = false;
-  Record({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
+  At(node.number()).paused = false;
+  Record({.kind = Kind::kResume, .node = node.number(), .text = "goes on"});
 }
 
 void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects) {
   if (!on()) {
     return;
   }
-  const NodeId node = machine.id();
+  const NodeId node = machine.number();
   if (effects.write.has_value()) {
     RecordWrite(node, *effects.write);
   }
@@ -189,7 +200,7 @@ void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects)
 
 void TraceRecorder::RequestArrives(const SimNode& node, const Request& request) {
   if (on()) {
-    At(node.id()).serving[request.id] = Abridged(Describe(request));
+    At(node.number()).serving[request.id] = Abridged(Describe(request));
   }
 }
 
@@ -198,9 +209,9 @@ void TraceRecorder::Responds(const SimNode& node, const Reply& reply) {
   if (!on()) {
     return;
   }
-  const auto request = At(node.id()).serving.extract(reply.id);
+  const auto request = At(node.number()).serving.extract(reply.id);
   Record({.kind = Kind::kServe,
-          .node = node.id(),
+          .node = node.number(),
           .text = "serves " + (request.empty() ? "a request" : request.mapped()) + ": " +
                   Describe(reply)});
 }
@@ -208,12 +219,12 @@ void TraceRecorder::Responds(const SimNode& node, const Reply& reply) {
 void TraceRecorder::WatchArrives(const SimNode& node, WatchStreamId stream,
                                  const WatchRequest& request) {
   if (on()) {
-    Record(WatchRequested(node.id(), stream, request));
+    Record(WatchRequested(node.number(), stream, request));
   }
 }
 
 void TraceRecorder::WatchStreamCloses(const SimNode& node, WatchStreamId stream) {
-  Record(WatchClosed(node.id(), stream));
+  Record(WatchClosed(node.number(), stream));
 }
 
 void TraceRecorder::StepDone(const SimNode&) {
@@ -268,7 +279,7 @@ void TraceRecorder::RecordState(NodeId node, const State& state) {
 void TraceRecorder::LogWriteQueued(const SimNode& node, std::span<const raft::Write> writes) {
   if (on()) {
     Record({.kind = Kind::kLogBegin,
-            .node = node.id(),
+            .node = node.number(),
             .number = writes.back().id.value,
             .text = "begins to store writes up to " + Number(writes.back().id.value)});
   }
@@ -277,20 +288,20 @@ void TraceRecorder::LogWriteQueued(const SimNode& node, std::span<const raft::Wr
 void TraceRecorder::LogStored(const SimNode& node, WriteId last) {
   if (on()) {
     Record({.kind = Kind::kLogEnd,
-            .node = node.id(),
+            .node = node.number(),
             .number = last.value,
             .text = "has stored writes up to " + Number(last.value)});
   }
 }
 
 void TraceRecorder::StateWriteQueued(const SimNode& node, const StateWork& work) {
-  RecordStateWork(Kind::kStateBegin, node.id(), work, "begins to store");
+  RecordStateWork(Kind::kStateBegin, node.number(), work, "begins to store");
 }
 
 void TraceRecorder::StateStored(const SimNode& node, const StateWork& work,
                                 const PartOutcome& outcome) {
   if (outcome.rejected.empty()) {
-    RecordStateWork(Kind::kStateEnd, node.id(), work, "has stored");
+    RecordStateWork(Kind::kStateEnd, node.number(), work, "has stored");
   }
 }
 
@@ -315,62 +326,67 @@ void TraceRecorder::RecordStateWork(Kind kind, NodeId node, const StateWork& wor
 
 // ---- Messages
 
-void TraceRecorder::RecordMessage(Kind kind, const raft::Message& message, std::uint64_t number,
+void TraceRecorder::RecordMessage(Kind kind, const raft::Message& message, const Route& route,
                                   std::string text) {
   const bool at_receiver = kind == Kind::kReceive;
   Record({.kind = kind,
           .what = NameOf(message),
-          .node = at_receiver ? message.to : message.from,
-          .peer = at_receiver ? message.from : message.to,
-          .number = number,
+          .node = at_receiver ? route.to : route.from,
+          .peer = at_receiver ? route.from : route.to,
+          .number = route.number,
           .term = message.term,
           .text = std::move(text)});
 }
 
-void TraceRecorder::Sends(const SimNode&, const raft::Message& message, std::uint64_t number) {
-  if (on()) {
-    RecordMessage(Kind::kSend, message, number,
-                  "-> " + NodeName(message.to) + " " + Describe(message));
-  }
-}
-
-void TraceRecorder::Straying(const raft::Message& message, std::uint64_t number, NodeId target) {
-  if (on()) {
-    raft::Message stray = message;
-    stray.to = target;
-    RecordMessage(
-        Kind::kSend, stray, number,
-        "-> " + NodeName(target) + " " + Describe(message) + StrayNote(message, cluster_, target));
-  }
-}
-
-void TraceRecorder::Duplicated(const raft::Message& message, std::uint64_t number) {
-  if (on()) {
-    RecordMessage(Kind::kDuplicate, message, number,
-                  "message to " + NodeName(message.to) + " is duplicated: " + Describe(message));
-  }
-}
-
-void TraceRecorder::Lost(const raft::Message& message, std::uint64_t number, const char* why) {
-  if (on()) {
-    RecordMessage(Kind::kLost, message, number,
-                  "message to " + NodeName(message.to) + " " + why + ": " + Describe(message));
-  }
-}
-
-void TraceRecorder::Delivered(const raft::Message& message, std::uint64_t number, NodeId target) {
+void TraceRecorder::Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) {
   if (!on()) {
     return;
   }
-  raft::Message arrived = message;
-  arrived.to = target;
-  if (!At(target).runs) {
-    return Lost(arrived, number, "reaches nobody, it is down");
+  const NodeId to = node.services().links().MachineOf(message.to);
+  if (to == NodeId()) {
+    return Record(
+        {.kind = Kind::kNote,
+         .node = node.number(),
+         .text = "has no route to node " + Number(message.to.value) + ": " + Describe(message)});
   }
-  RecordMessage(Kind::kReceive, arrived, number,
-                "<- " + NodeName(message.from) + " " + Describe(message) +
-                    StrayNote(message, cluster_, target) +
-                    (At(target).paused ? ", which waits for the end of the pause" : ""));
+  RecordMessage(Kind::kSend, message, {node.number(), to, number},
+                "-> " + NodeName(to) + " " + Describe(message));
+}
+
+void TraceRecorder::Straying(const raft::Message& message, const Route& route) {
+  if (on()) {
+    RecordMessage(Kind::kSend, message, route,
+                  "-> " + NodeName(route.to) + " " + Describe(message) +
+                      StrayNote(message, cluster_, At(route.to).id));
+  }
+}
+
+void TraceRecorder::Duplicated(const raft::Message& message, const Route& route) {
+  if (on()) {
+    RecordMessage(Kind::kDuplicate, message, route,
+                  "message to " + NodeName(route.to) + " is duplicated: " + Describe(message));
+  }
+}
+
+void TraceRecorder::Lost(const raft::Message& message, const Route& route, const char* why) {
+  if (on()) {
+    RecordMessage(Kind::kLost, message, route,
+                  "message to " + NodeName(route.to) + " " + why + ": " + Describe(message));
+  }
+}
+
+void TraceRecorder::Delivered(const raft::Message& message, const Route& route) {
+  if (!on()) {
+    return;
+  }
+  const Node& target = At(route.to);
+  if (!target.runs) {
+    return Lost(message, route, "reaches nobody, it is down");
+  }
+  RecordMessage(Kind::kReceive, message, route,
+                "<- " + NodeName(route.from) + " " + Describe(message) +
+                    StrayNote(message, cluster_, target.id) +
+                    (target.paused ? ", which waits for the end of the pause" : ""));
 }
 
 // ---- Clients
@@ -481,7 +497,12 @@ void TraceRecorder::Clean() {
 
 void TraceRecorder::Violated(const std::string& property, const std::string& text,
                              const std::vector<Evidence>& evidence) {
-  RecordVerdict({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
+  Event verdict{.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text};
+  // Evidence names nodes by ID, but events belong to machines.
+  for (Evidence& each : verdict.evidence) {
+    each.node = MachineOf(each.node);
+  }
+  RecordVerdict(std::move(verdict));
 }
 
 }  // namespace lockstep::sim::story

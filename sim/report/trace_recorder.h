@@ -81,11 +81,11 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   // ---- Messages, each with a number of its own
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
-  // The message reaches `target`, to which it was not addressed.
-  void Straying(const raft::Message& message, std::uint64_t number, NodeId target) override;
-  void Duplicated(const raft::Message& message, std::uint64_t number) override;
-  void Lost(const raft::Message& message, std::uint64_t number, const char* why) override;
-  void Delivered(const raft::Message& message, std::uint64_t number, NodeId target) override;
+  // The message reaches `route.to`, to which it was not addressed.
+  void Straying(const raft::Message& message, const Route& route) override;
+  void Duplicated(const raft::Message& message, const Route& route) override;
+  void Lost(const raft::Message& message, const Route& route, const char* why) override;
+  void Delivered(const raft::Message& message, const Route& route) override;
 
   // ---- Clients. An operation is its position in the history; a request may belong to a call instead, or to neither.
 
@@ -116,6 +116,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
 
  private:
   struct Node {
+    NodeId id;
     bool runs = false;
     bool paused = false;
     std::optional<State> recorded;
@@ -128,15 +129,17 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   void RecordWrite(NodeId node, const raft::Write& write);
   void RecordState(NodeId node, const State& state);
   void RecordStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
-  void RecordMessage(Kind kind, const raft::Message& message, std::uint64_t number,
-                     std::string text);
+  void RecordMessage(Kind kind, const raft::Message& message, const Route& route, std::string text);
   void RecordAttempt(Kind kind, const Attempt& attempt, std::string text);
+  // Returns the machine on which node `id` has run, or `id` if it has not.
+  NodeId MachineOf(NodeId id) const;
   Node& At(NodeId node) { return nodes_[node.value - 1]; }
 
   Trace& trace_;
   const Scheduler& scheduler_;
   const ClusterId cluster_;
-  std::vector<Node> nodes_;  // by id - 1
+  std::vector<Node> nodes_;            // by machine number - 1
+  std::map<NodeId, NodeId> machines_;  // by node ID
   std::uint64_t calls_ = 0;
   const Judge* judge_ = nullptr;
   const OperationCounts* operations_ = nullptr;

@@ -391,15 +391,17 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
     int draws = retries_forever_ ? 16 : 1;
     do {
       client.target = world_.liveness.DrawTarget(client.random);
-    } while (--draws > 0 && world_.judge.committed_membership().Find(client.target) == nullptr);
+    } while (--draws > 0 && world_.judge.committed_membership().Find(
+                                world_.nodes[client.target.value - 1]->id()) == nullptr);
   };
   switch (error.kind) {
     case net::ErrorKind::kNotLeader:
       world_.probes.Count(Probe::kRequestRefusedNotLeader);
-      if (error.leader == NodeId() || error.leader == from) {
+      if (const SimNode* const leader = FindNode(world_.nodes, error.leader);
+          leader == nullptr || leader->number() == from) {
         try_another();
       } else {
-        client.target = error.leader;
+        client.target = leader->number();
       }
       return true;
     case net::ErrorKind::kUnknown:

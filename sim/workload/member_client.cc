@@ -98,12 +98,13 @@ void MemberClient::SetPriority(NodeId id, bool clears) {
     request.set_priority(0);
   }
   // Send only addresses that will not change again, because the request may arrive late.
-  const SimNode& machine = *world_.nodes[id.value - 1];
-  if (machine.has_started() && !machine.flags().etcd.has_value() && random_.Chance(1, 2)) {
-    request.set_client_address(machine.addresses().client.ToString());
+  const SimNode* const machine = FindNode(world_.nodes, id);
+  if (machine != nullptr && machine->has_started() && !machine->flags().etcd.has_value() &&
+      random_.Chance(1, 2)) {
+    request.set_client_address(machine->addresses().client.ToString());
   }
-  if (machine.has_moved() && random_.Chance(1, 2)) {
-    request.set_peer_address(machine.addresses().peer.ToString());
+  if (machine != nullptr && machine->has_moved() && random_.Chance(1, 2)) {
+    request.set_peer_address(machine->addresses().peer.ToString());
   }
   Change("UpdateMember", request, id, [id, request](const Membership& members) {
     const raft::Member* const member = members.Find(id);
@@ -136,12 +137,13 @@ void MemberClient::TransferLeadership(NodeId id) {
   }
 }
 
-bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
+bool MemberClient::TryAdd(const std::string& peer_address) {
   pb::MemberAddRequest request;
   request.add_peerurls("http://" + peer_address);
   request.set_islearner(random_.Chance(1, 3));
+  NodeId id;  // from the response
   const MemberResponses responses(
-      world_.judge, DescribeChange("MemberAdd", id), [&](const Membership& members) {
+      world_.judge, "MemberAdd of " + peer_address, [&](const Membership& members) {
         const raft::Member* const member = members.Find(id);
         return member != nullptr && member->peer_address == peer_address && member->learner &&
                member->promote != request.islearner();
@@ -151,8 +153,9 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
     return false;
   }
   const auto response = ParseAs<pb::MemberAddResponse>(result.response);
+  id = {response.member().id()};
   responses.Succeeded(response.members());
-  if (response.member().id() != id.value || !response.member().name().empty()) {
+  if (!response.member().name().empty()) {
     throw Violation("membership-change",
                     "the response to " + DescribeChange("MemberAdd", id) + " names node " +
                         std::to_string(response.member().id()) + " '" + response.member().name() +
@@ -201,7 +204,8 @@ void MemberClient::Reshape(std::uint64_t group) {
     }
     raft::MembershipChange change;
     for (const auto& [id, member] : machine->replica().node().membership().membership.members) {
-      const bool is_to_vote = (group >> (id.value - 1) & 1) != 0;
+      const SimNode* const host = FindNode(world_.nodes, id);
+      const bool is_to_vote = host != nullptr && (group >> (host->number().value - 1) & 1) != 0;
       if (is_to_vote != member.voter) {
         change.standings.push_back(
             {id, is_to_vote ? raft::Standing::kVoter : raft::Standing::kLearner});
@@ -211,9 +215,7 @@ void MemberClient::Reshape(std::uint64_t group) {
     const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
     machine->services().context().dispatcher->Submit(
         change, PrivilegedCredentials(world_.plan.settings), machine->LocalTime() + timeout,
-        [reply](server::ReplyResult result, const server::ResponseBudget::Hold&) {
-          *reply = std::move(result);
-        });
+        [reply](server::ReplyResult result, const MemoryHold&) { *reply = std::move(result); });
     for (const Instant end = process_.Now() + timeout;
          !reply->has_value() && process_.Now() < end;) {
       Pause();
@@ -241,7 +243,7 @@ const SimNode* MemberClient::PickMachine() {
   std::vector<const SimNode*> running;
   for (const std::unique_ptr<SimNode>& node : world_.nodes) {
     if (node->running() && !node->ran_standalone() &&
-        (node->id() == leader_ || world_.liveness.IsTarget(node->id()))) {
+        (node->id() == leader_ || world_.liveness.IsTarget(node->number()))) {
       running.push_back(node.get());
     }
   }
@@ -274,9 +276,13 @@ net::CallResult MemberClient::CallOnce(const std::string& method,
 }
 
 net::CallResult MemberClient::Call(const std::string& method,
-                                   const google::protobuf::MessageLite& request) {
+                                   const google::protobuf::MessageLite& request,
+                                   const std::function<void(const net::CallStatus&)>& check_error) {
   while (true) {
     net::CallResult result = CallOnce(method, request);
+    if (!result.status.ok() && check_error != nullptr) {
+      check_error(result.status);
+    }
     if (IsFinal(result.status.code)) {
       world_.probes.Count(Probe::kMembershipChangeInvalid);
     }
@@ -302,12 +308,12 @@ void MemberClient::ChangeAsEtcd(const std::string& method,
                                 const google::protobuf::MessageLite& request, NodeId id,
                                 MemberResponses::Condition is_done) {
   const MemberResponses responses(world_.judge, DescribeChange(method, id), std::move(is_done));
-  const net::CallResult result = Call(kEtcdClusterService + method, request);
+  const net::CallResult result =
+      Call(kEtcdClusterService + method, request,
+           [&](const net::CallStatus& status) { responses.Failed(status, id); });
   if (result.status.ok()) {
     responses.Succeeded(ParseAs<Response>(result.response).members());
     world_.probes.Count(Probe::kMembershipChangedAsEtcd);
-  } else if (result.status.code == absl::StatusCode::kNotFound) {
-    responses.NotFound(id);
   }
 }
 

@@ -35,12 +35,12 @@ class MemberClient {
   // Sets a random priority, or 0 if `clears`.
   void SetPriority(NodeId id, bool clears);
   void TransferLeadership(NodeId id);
-  // Sends one MemberAdd for the machine that will be node `id`. Returns whether it succeeded.
-  bool TryAdd(NodeId id, const std::string& peer_address);
+  // Sends one MemberAdd for the machine at `peer_address`. Returns whether it succeeded.
+  bool TryAdd(const std::string& peer_address);
   void SetPeerUrl(NodeId id, const std::string& peer_address);
   // Sends one MemberAdd or MemberUpdate whose URLs no cluster may accept.
   void SendBadUrls(NodeId id);
-  // Makes the members in `group` (bit id - 1 for each) voters and the others learners, in one step. No RPC can express
+  // Makes the machines in `group` (bit number - 1 for each) voters and the others learners, in one step. No RPC can express
   // that, so the change goes directly to a node's dispatcher.
   void Reshape(std::uint64_t group);
 
@@ -52,7 +52,8 @@ class MemberClient {
   const SimNode* PickMachine();
   net::CallResult CallOnce(const std::string& method, const google::protobuf::MessageLite& request);
   // Retries CallOnce(), and returns the last result.
-  net::CallResult Call(const std::string& method, const google::protobuf::MessageLite& request);
+  net::CallResult Call(const std::string& method, const google::protobuf::MessageLite& request,
+                       const std::function<void(const net::CallStatus&)>& check_error = nullptr);
   void Change(const std::string& method, const google::protobuf::MessageLite& request, NodeId id,
               MemberResponses::Condition is_done);
   template <class Response>

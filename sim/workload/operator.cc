@@ -1,6 +1,7 @@
 #include "sim/workload/operator.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "net/srv.h"
 #include "sim/machine/rpc_network.h"
@@ -15,12 +16,10 @@ constexpr NodeId kUnusedNodeId{1000};
 
 }  // namespace
 
-Operator::Operator(const UserWorld& world, Identities& identities, FaultFreePeriod& fault_free,
-                   const Random& random)
+Operator::Operator(const UserWorld& world, FaultFreePeriod& fault_free, const Random& random)
     : settings_(world.plan.settings),
       nodes_(world.nodes),
       judge_(world.judge),
-      identities_(identities),
       random_(random.Child(kTasks)),
       dns_random_(random.Child(kDns)),
       world_(world),
@@ -38,9 +37,17 @@ void Operator::Submit(FaultKind kind, NodeId node, std::uint64_t group) {
 }
 
 void Operator::GivenUp(const SimNode& node) {
-  if (settings_.repair != 0 && !node.has_foreign_identity() &&
-      node.is_repairing() != node.has_lost_files()) {
-    Queue({.kind = FaultKind::kReplace, .node = node.id(), .is_essential = true});
+  if (node.awaits_id()) {
+    Wake();
+  } else if (settings_.repair != 0 && node.has_lost_files() && !node.is_repairing()) {
+    Queue({.kind = FaultKind::kReplace, .node = node.number(), .is_essential = true});
+  }
+}
+
+// A machine that has not started as a member joins again.
+void Operator::DiskEmptied(const SimNode& node) {
+  if (node.id().value > InitialMemberCount(settings_)) {
+    Wake();
   }
 }
 
@@ -52,13 +59,17 @@ void Operator::Heal() {
 void Operator::ClearPriority() {
   for (const auto& [id, member] : judge_.committed_membership().members) {
     if (member.priority != 0 && idle()) {
-      Queue({.kind = FaultKind::kPrefer, .node = id, .is_essential = true});
+      Queue({.kind = FaultKind::kPrefer, .member = id, .is_essential = true});
     }
   }
 }
 
 void Operator::Queue(const Task& task) {
   queue_.push_back(task);
+  Wake();
+}
+
+void Operator::Wake() {
   if (!is_busy_) {
     is_busy_ = true;
     fault_free_.BeginDisturbance();
@@ -68,7 +79,11 @@ void Operator::Queue(const Task& task) {
 }
 
 void Operator::Run() {
-  while (!queue_.empty()) {
+  while (!queue_.empty() || std::ranges::any_of(nodes_, &SimNode::awaits_id)) {
+    if (queue_.empty()) {
+      Pause();
+      continue;
+    }
     const Task task = queue_.front();
     queue_.pop_front();
     is_essential_ = task.is_essential;
@@ -80,32 +95,31 @@ void Operator::Run() {
 }
 
 void Operator::Do(const Task& task) {
+  const NodeId id = task.node == NodeId() ? task.member : IdOf(node(task.node));
   if (client_.DrawEtcd() && random_.Chance(1, 8)) {
-    client_.SendBadUrls(task.node);
+    client_.SendBadUrls(id);
   }
   switch (task.kind) {
     case FaultKind::kJoin:
-      return Add(NodeId());
     case FaultKind::kReplace:
-      return task.is_essential && node(task.node).is_repairing() ? Rejoin(node(task.node))
-                                                                 : Add(Removable(task.node));
+      return Add(id);
     case FaultKind::kLeave:
-      return client_.Remove(Removable(task.node));
+      return client_.Remove(id);
     case FaultKind::kPromote:
       if (settings_.spares > 0 && random_.Chance(1, 4)) {
-        return client_.Replace(Removable({1 + random_.Below(nodes_.size())}), task.node);
+        return client_.Replace(IdOf(*nodes_[random_.Below(nodes_.size())]), id);
       }
-      return client_.Promote(task.node);
+      return client_.Promote(id);
     case FaultKind::kDemote:
-      return client_.Demote(task.node);
+      return client_.Demote(id);
     case FaultKind::kPrefer:
-      return client_.SetPriority(task.node, /*clears=*/healed_);
+      return client_.SetPriority(id, /*clears=*/healed_);
     case FaultKind::kReshape:
       return client_.Reshape(task.group);
     case FaultKind::kMove:
       return Move(node(task.node));
     default:
-      return client_.TransferLeadership(task.node);
+      return client_.TransferLeadership(id);
   }
 }
 
@@ -113,89 +127,92 @@ void Operator::Add(NodeId replaces) {
   if (!has_spare()) {
     return;
   }
-  SimNode& machine = node(next_spare_);
+  SimNode& machine = node(std::exchange(next_spare_, next_spare_.Next()));
   if (settings_.bootstrap == kBootstrapAsEtcd || client_.DrawEtcd()) {
     if (replaces != NodeId()) {
       client_.Remove(replaces);
     }
     AddByUrl(machine);
   } else {
-    identities_.Expect(machine.id(), machine.id());
-    machine.Join(JoinSettings(settings_, machine.id(), replaces, random_));
+    machine.Join(JoinSettings(settings_, machine.number(), replaces, random_));
   }
-  while (!machine.has_started() && !machine.given_up()) {
-    client_.Pause();
-  }
-  // If the machine never started, it is unknown whether its ID was used.
-  next_spare_ = machine.has_started() ? next_spare_.Next() : kUnusedNodeId;
 }
 
 void Operator::AddByUrl(SimNode& machine) {
-  const NodeId id = machine.id();
   const std::string address = machine.addresses().peer.ToString();
-  identities_.Expect(id, id);
   // After a failure, the operator checks the member list.
-  while (!client_.TryAdd(id, address)) {
-    added_in_doubt_.insert(id);
-    client_.Pause();
-    if (IsMember(id)) {
-      break;
-    }
+  while (ListedAt(machine) == NodeId() && !client_.TryAdd(address)) {
+    Pause();
   }
   if (random_.Chance(1, 8)) {
-    added_in_doubt_.insert(id);
-    client_.TryAdd(id, address);  // an accidental retry must not add a second member
+    client_.TryAdd(address);  // an accidental retry must not add a second member
   }
   std::vector<server::Address> peers;
-  for (const auto& [other, member] : judge_.committed_membership().members) {
-    if (other != id) {
-      peers.push_back(node(other).addresses().peer);
+  for (const std::unique_ptr<SimNode>& other : nodes_) {
+    if (other.get() != &machine && (IsMember(other->id()) || other->awaits_id())) {
+      peers.push_back(other->addresses().peer);
     }
   }
-  machine.Join(AddedMemberSettings(settings_, id, peers));
+  machine.Join(AddedMemberSettings(settings_, machine.number(), peers));
 }
 
-void Operator::Rejoin(SimNode& machine) {
-  if (!has_spare() || MayBeAddedAgain(machine.id())) {
+void Operator::Pause() {
+  client_.Pause();
+  for (const std::unique_ptr<SimNode>& machine : nodes_) {
+    if (machine->awaits_id()) {
+      Assist(*machine);
+    }
+  }
+}
+
+// Does what a machine that waits for an ID cannot do without an operator.
+void Operator::Assist(SimNode& machine) {
+  if (machine.has_moved()) {
+    PublishAddress(machine);
+  }
+  if (!healed_ || !machine.awaits_id()) {
     return;
   }
-  SimNode& successor = node(next_spare_);
-  identities_.Expect(machine.id(), successor.id());
-  machine.AllowRejoin();
-  const auto may_succeed = [&] {
-    return machine.successor() != NodeId()
-               ? !successor.given_up()
-               : !machine.has_lost_files() && (!healed_ || HasOtherInitialMember(machine.id()));
-  };
-  while (!successor.has_started() && may_succeed()) {
-    if (machine.has_moved()) {
-      PublishAddress(machine);
-    }
-    client_.Pause();
+  if (!machine.is_repairing() && machine.flags().etcd.has_value() &&
+      ListedAt(machine) == NodeId()) {
+    machine.Retire("its member was removed before it started");
+  } else if (!CanFindCluster(machine)) {
+    machine.Retire("no member is left at the addresses in its flags");
   }
-  next_spare_ = successor.has_started() ? next_spare_.Next() : kUnusedNodeId;
 }
 
-// At most one machine moves, so that the others can always find each other.
+// A machine must know the addresses of those that have moved before it, or neither could find the other. It moves only
+// once, because a late request could restore its previous address.
+bool Operator::MayMove(const SimNode& machine) const {
+  if (settings_.node_tasks == 0 || settings_.upgrade != 0 || !machine.running() ||
+      machine.has_foreign_identity() || machine.has_moved()) {
+    return false;
+  }
+  const bool is_current =
+      judge_.StoredConfiguration(machine.id()).membership == judge_.committed_membership();
+  return (machine.id().value <= InitialMemberCount(settings_) || is_current) &&
+         std::ranges::all_of(nodes_, [&](const auto& each) {
+           if (!each->has_moved()) {
+             return each->has_started() || each->number().value > InitialMemberCount(settings_);
+           }
+           return is_current && (!IsMember(each->id()) || ListedAt(*each) != NodeId());
+         });
+}
+
 void Operator::Move(SimNode& machine) {
-  const bool all_have_started = std::ranges::all_of(nodes_, [&](const auto& each) {
-    return each->has_started() || each->id().value > InitialMemberCount(settings_);
-  });
-  if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_have_started ||
-      !machine.running() || machine.has_foreign_identity() || MayBeAddedAgain(machine.id())) {
+  if (!MayMove(machine)) {
     return;
   }
-  has_moved_ = true;
   world_.probes.Count(Probe::kPeerPortChanged);
   machine.MovePeerPort();
-  if (!machine.flags().etcd.has_value()) {
-    return;  // its address keeper corrects the member list
+  // Without etcd's flags, its address keeper corrects the member list.
+  if (machine.flags().etcd.has_value()) {
+    PublishAddress(machine);
   }
-  is_essential_ = true;
-  PublishAddress(machine);
 }
 
 void Operator::PublishAddress(const SimNode& machine) {
+  is_essential_ = true;
   const NodeId id = machine.id();
   const std::string address = machine.addresses().peer.ToString();
   while (IsMember(id) && judge_.committed_membership().Find(id)->peer_address != address) {
@@ -205,23 +222,28 @@ void Operator::PublishAddress(const SimNode& machine) {
   }
 }
 
-bool Operator::MayBeAddedAgain(NodeId id) const {
-  return added_in_doubt_.contains(id) ||
-         (id.value > InitialMemberCount(settings_) && node(id).joins_in_doubt());
+NodeId Operator::ListedAt(const SimNode& machine) const {
+  NodeId newest;
+  for (const auto& [id, member] : judge_.committed_membership().members) {
+    newest = member.peer_address == machine.addresses().peer.ToString() ? id : newest;
+  }
+  return newest;
 }
 
-// A machine that joins later must not be removed by a late request before it has its ID.
-NodeId Operator::Removable(NodeId id) const {
-  const bool has_id = id.value <= InitialMemberCount(settings_) || node(id).has_started();
-  return has_id && !MayBeAddedAgain(id) ? id : kUnusedNodeId;
+NodeId Operator::IdOf(const SimNode& machine) const {
+  const NodeId id = machine.id() != NodeId() ? machine.id() : ListedAt(machine);
+  return id != NodeId() ? id : kUnusedNodeId;
 }
 
-// An initial member is certain to know only the addresses of the other initial members.
-bool Operator::HasOtherInitialMember(NodeId id) const {
+// Whether the machine's flags are certain to name a working member. Those of a spare name the machines before it.
+bool Operator::CanFindCluster(const SimNode& machine) const {
+  const server::Settings& flags = machine.flags();
+  const std::uint64_t known = flags.auto_join
+                                  ? nodes_.size()
+                                  : std::max(machine.number().value, InitialMemberCount(settings_));
   return std::ranges::any_of(nodes_, [&](const auto& each) {
-    return each->id() != id && each->id().value <= InitialMemberCount(settings_) &&
-           IsMember(each->id()) && !each->given_up() && !each->has_foreign_identity() &&
-           !each->has_moved();
+    return each->number().value <= known && IsMember(each->id()) && !each->given_up() &&
+           !each->has_foreign_identity() && (flags.joins() || !each->has_moved());
   });
 }
 
@@ -232,7 +254,7 @@ absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& ser
   for (const std::unique_ptr<SimNode>& each : nodes_) {
     if (!for_peers) {
       addresses.push_back(each->addresses().client.ToString());
-    } else if (each->id().value <= InitialMemberCount(settings_)) {
+    } else if (each->number().value <= InitialMemberCount(settings_)) {
       addresses.push_back(each->addresses().peer.ToString());
     }
   }

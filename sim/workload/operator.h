@@ -1,8 +1,8 @@
 // The simulated operator. It adds machines, removes, replaces, promotes and demotes members, and transfers leadership,
 // concurrently with the workload. It also runs the cluster's name server.
 //
-// Tasks run one at a time, so that spare machines get their IDs in order. A task times out, unless it adds or moves a
-// machine: that may already have taken effect.
+// It sends one request at a time, but does not wait for machines that join or repair themselves. A task times out, unless
+// it adds or moves a machine: that may already have taken effect.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
 #define LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -18,7 +17,6 @@
 #include "core/random.h"
 #include "sim/base/process.h"
 #include "sim/check/judge/judge.h"
-#include "sim/check/membership/identities.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_listener.h"
 #include "sim/plan/plan.h"
@@ -26,61 +24,64 @@
 
 namespace lockstep::sim {
 
-using Nodes = std::vector<std::unique_ptr<SimNode>>;
-
 class Operator final : public NodeListener {
  public:
   // REQUIRES: all referenced objects outlive this.
-  Operator(const UserWorld& world, Identities& identities, FaultFreePeriod& fault_free,
-           const Random& random);
+  Operator(const UserWorld& world, FaultFreePeriod& fault_free, const Random& random);
   ~Operator() override { process_.Kill(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
 
-  // Queues a task. `node` is its target, or 0. `group` has bit (id - 1) set for each of its nodes.
+  // Queues a task. `node` is a machine's number, or 0. `group` has bit (number - 1) set for each of its machines.
   void Submit(FaultKind kind, NodeId node, std::uint64_t group);
 
-  // Called when a node can never run under its ID again. With Settings::repair, a node that repairs itself gets the
-  // next spare machine's ID, and one that cannot is replaced by that machine. This continues after Heal().
+  // Called when a node can never run under its ID again. With Settings::repair, the next spare machine replaces a
+  // node that cannot repair itself. This continues after Heal().
   void GivenUp(const SimNode& node) override;
+
+  void DiskEmptied(const SimNode& node) override;
 
   // Called when the faults end. Cancels all tasks except repairs and an addition or move in progress.
   void Heal();
   // Sets the priority of one member back to 0, unless a task is in progress. REQUIRES: Heal() was called.
   void ClearPriority();
+  // Whether no task is left, and no machine waits for a node ID.
   bool idle() const { return !is_busy_; }
 
  private:
   struct Task {
     FaultKind kind;
-    NodeId node;
+    NodeId node;         // a machine
+    NodeId member = {};  // a node ID, in place of `node`
     std::uint64_t group = 0;
     bool is_essential = false;  // Heal() does not cancel the task
   };
 
   void Queue(const Task& task);
+  void Wake();
   void Run();
   void Do(const Task& task);
   void Add(NodeId replaces);
   void AddByUrl(SimNode& machine);
-  void Rejoin(SimNode& machine);
+  void Pause();
+  void Assist(SimNode& machine);
+  bool MayMove(const SimNode& machine) const;
   void Move(SimNode& machine);
   void PublishAddress(const SimNode& machine);
 
-  SimNode& node(NodeId id) const { return *nodes_[id.value - 1]; }
+  SimNode& node(NodeId number) const { return *nodes_[number.value - 1]; }
   bool has_spare() const { return next_spare_.value <= nodes_.size(); }
   bool IsMember(NodeId id) const { return judge_.committed_membership().Find(id) != nullptr; }
-  // Whether a delayed copy of the request that added `id` could add it again after its removal or move.
-  bool MayBeAddedAgain(NodeId id) const;
-  // Returns `id` if it is safe to remove, and otherwise an unused ID.
-  NodeId Removable(NodeId id) const;
-  bool HasOtherInitialMember(NodeId id) const;
+  // Returns the newest committed member at the machine's peer address, or 0.
+  NodeId ListedAt(const SimNode& machine) const;
+  // Returns the ID by which an operator knows the machine, or else one that no member has.
+  NodeId IdOf(const SimNode& machine) const;
+  bool CanFindCluster(const SimNode& machine) const;
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
 
   const Settings& settings_;
   const Nodes& nodes_;
   const Judge& judge_;
-  Identities& identities_;
   Random random_;
   Random dns_random_;
   const UserWorld& world_;
@@ -93,8 +94,6 @@ class Operator final : public NodeListener {
   bool is_essential_ = false;  // applies to the current task
   Instant deadline_;           // for the current request
   NodeId next_spare_;          // beyond the last machine if none is left
-  std::set<NodeId> added_in_doubt_;
-  bool has_moved_ = false;
   bool healed_ = false;
 };
 

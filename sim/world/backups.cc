@@ -1,5 +1,6 @@
 #include "sim/world/backups.h"
 
+#include <algorithm>
 #include <iterator>
 #include <vector>
 
@@ -39,6 +40,12 @@ void Backups::Poll(const World& world, ProbeCounts& probes) {
   if (committed_.empty() || committed_.rbegin()->second != revision) {
     committed_[world.now()] = revision;
   }
+  for (const std::unique_ptr<SimNode>& node : world.nodes()) {
+    if (node->has_process()) {
+      Duration& lead = clock_leads_[node->number()];
+      lead = std::max(lead, node->machine().process().wall_clock_error);
+    }
+  }
   if (world.now() < next_listing_) {
     return;
   }
@@ -50,7 +57,7 @@ void Backups::Poll(const World& world, ProbeCounts& probes) {
     }
     for (const std::string& path : node.disk().List()) {
       if (path.ends_with(".snapshot") && seen_.emplace(id, path).second) {
-        written_[id] = world.now();
+        written_[node.id()] = world.now();
         probes.Count(Probe::kBackupWritten);
         Check(world, node, path);
       }
@@ -60,36 +67,38 @@ void Backups::Poll(const World& world, ProbeCounts& probes) {
 
 void Backups::Check(const World& world, const SimNode& node, const std::string& path) {
   const BackupName name(path);
-  const auto later = committed_.lower_bound(name.time);
+  const auto later = committed_.lower_bound(name.time - clock_leads_[node.number()]);
   if (later != committed_.begin() && name.revision < std::prev(later)->second &&
-      !world.judge().HasSeenAlteredData() && !HasFault(world.plan(), FaultKind::kWallClockStep)) {
+      !world.judge().HasSeenAlteredData()) {
     Fail<kAtWrite>("backup", node, "wrote ", path, ", but revision ", std::prev(later)->second,
                    " was committed before that time");
   }
   Random random = Random(world.plan().seed).Child(world.events());
-  if (restores_ < kBackupsRestoredMax && random.Chance(1, 8) && !node.disk().may_have_forgotten() &&
-      !node.disk().MayBeCorrupt(path)) {
+  if (restores_ < kBackupsRestoredMax && random.Chance(1, 8) && !node.disk().may_have_forgotten()) {
     ++restores_;
-    RunRestoreDrill(node.disk().Content(path), name.revision, world.plan().settings, world.judge(),
-                    random);
+    if (node.disk().MayBeCorrupt(path) &&
+        RunCorruptRestoreDrill(node.disk().Content(path), random)) {
+      return;
+    }
+    RunRestoreDrill(node.disk().Content(path), name.revision, world.plan(), world.judge(), random);
   }
 }
 
 bool Backups::AreCurrent(const World& world, SimTime since) const {
   const Duration interval = Microseconds(world.plan().settings.backup_interval_us);
   if (interval == Duration() || world.plan().settings.node_tasks == 0 ||
-      world.judge().promises_are_void() || world.judge().HasSeenAlteredData() ||
-      world.judge().WasAnother()) {
+      world.judge().promises_are_void() || world.judge().HasSeenAlteredData()) {
     return true;
   }
   for (const auto& [id, member] : world.judge().committed_membership().members) {
     const auto newest = written_.find(id);
-    if (!world.node(id).running() ||
+    const SimNode* const node = FindNode(world.nodes(), id);
+    if (node == nullptr || !node->running() || node->has_foreign_identity() ||
         (newest != written_.end() && newest->second > since + interval / 4)) {
       continue;
     }
     if (world.now() > since + interval * 3 + world.SettlingBound()) {
-      Fail<kAtStart>("backup", world.node(id),
+      Fail<kAtStart>("backup", *node,
                      "should write a backup in each interval, but has written none in three "
                      "intervals of a healthy cluster");
     }

@@ -32,7 +32,8 @@ class Backups {
 
   std::map<SimTime, Revision> committed_;  // revisions by commit time
   std::set<std::pair<NodeId, std::string>> seen_;
-  std::map<NodeId, SimTime> written_;  // when each node's latest backup was found
+  std::map<NodeId, SimTime> written_;       // when each node's latest backup was found
+  std::map<NodeId, Duration> clock_leads_;  // the most that each machine's wall clock was ahead
   SimTime next_listing_;
   int restores_ = 0;
 };

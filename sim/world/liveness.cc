@@ -14,10 +14,13 @@
 namespace lockstep::sim {
 namespace {
 
-std::string NodeLine(const World& world, const SimNode& node) {
-  std::string text = NodeName(node.id()) + ": ";
+std::string NodeLine(const SimNode& node) {
+  std::string text = NodeName(node.number()) + ": ";
+  if (node.id() != node.number() && node.id() != NodeId()) {
+    text += Sentence("node ", node.id(), ", ");
+  }
   if (!node.running()) {
-    text += node.given_up() ? "permanently down" : "down";
+    text += node.awaits_id() ? "waits for an ID" : node.given_up() ? "permanently down" : "down";
     return text + (node.stop_reason().empty() ? "" : ", stopped: " + node.stop_reason()) + "\n";
   }
   const raft::Node& raft = node.replica().node();
@@ -26,9 +29,9 @@ std::string NodeLine(const World& world, const SimNode& node) {
       ", leader ", raft.leader(), ", log (", raft.log().base().index, ", ", raft.log().last_index(),
       "], durable ", raft.durable_index(), ", commit ", raft.commit_index(), ", applied ",
       node.replica().machine().applied_index(), raft.installing() ? ", installing" : "");
-  for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    if (const raft::Progress* progress = raft.progress(NodeId{i}); progress != nullptr) {
-      text += Sentence("; ", NodeName({i}), " has ", progress->match_index(), ", next ",
+  for (const auto& [id, member] : raft.membership().membership.members) {
+    if (const raft::Progress* progress = raft.progress(id); progress != nullptr) {
+      text += Sentence("; ", NodeName(id), " has ", progress->match_index(), ", next ",
                        progress->next_index(), ", ", progress->in_flight(), " in flight");
     }
   }
@@ -49,15 +52,10 @@ std::string CutLinks(const World& world) {
 
 std::string Conclusion(const World& world) {
   const raft::Membership& members = world.judge().committed_membership();
-  std::size_t all = 0;
-  std::size_t left = 0;
-  for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    // Spares and removed nodes do not count toward a majority.
-    if (members.members.empty() || members.Find(NodeId{i}) != nullptr) {
-      ++all;
-      left += world.node(NodeId{i}).given_up() ? 0 : 1;
-    }
-  }
+  const std::size_t all = members.members.size();
+  const auto left = std::ranges::count_if(world.nodes(), [&](const auto& node) {
+    return members.Find(node->id()) != nullptr && !node->given_up();
+  });
   const std::string counts =
       std::to_string(left) + " of " + std::to_string(all) + " nodes can work, ";
   if (!world.MajorityIsLeft()) {
@@ -76,13 +74,14 @@ std::string FirstSymptom(const World& world) {
   }
   const Index committed = world.judge().canonical().last_index();
   for (const NodeId id : world.HealthyNodes(/*only_members=*/false)) {
-    if (world.judge().committed_membership().Find(id) == nullptr || !world.node(id).running()) {
+    if (world.judge().committed_membership().Find(world.node(id).id()) == nullptr ||
+        !world.node(id).running()) {
       continue;
     }
     if (const Index applied = world.node(id).replica().machine().applied_index();
         applied < committed) {
-      return absl::StrCat("node ", id.value, " has applied only ", applied.value, " of ",
-                          committed.value, " committed entries");
+      return absl::StrCat("node ", world.node(id).id().value, " has applied only ", applied.value,
+                          " of ", committed.value, " committed entries");
     }
   }
   const std::size_t waiting = world.clients().Waiting().size();
@@ -103,7 +102,8 @@ std::vector<Evidence> EvidenceOf(const World& world) {
   const Index furthest = *std::max_element(applied.begin(), applied.end());
   for (std::size_t i = 1; i < applied.size(); ++i) {
     if (applied[i] < furthest && applied[i] > Index{}) {
-      evidence.push_back({.kind = Evidence::Kind::kApplied, .node = {i}, .index = applied[i]});
+      evidence.push_back(
+          {.kind = Evidence::Kind::kApplied, .node = world.node({i}).id(), .index = applied[i]});
     }
   }
   return evidence;
@@ -115,7 +115,7 @@ std::string PostMortem(const World& world) {
   const ModelStore& store = world.judge().reference().store();
   std::string text;
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    text += NodeLine(world, world.node(NodeId{i}));
+    text += NodeLine(world.node(NodeId{i}));
   }
   return text + CutLinks(world) + world.clients().DescribeWaiting() +
          world.users().DescribeLateWatch(store.revision()) + Conclusion(world);
@@ -141,10 +141,11 @@ bool AddressesAreListed(const World& world, SimTime since) {
   // A keeper doubles its pause after each failure, so it waits at most as long as faults have lasted.
   const Duration bound = Microseconds(2 * settings.fault_phase_us) + world.SettlingBound();
   for (const auto& [id, member] : world.judge().committed_membership().members) {
-    const SimNode& node = world.node(id);
-    if (!node.running() || node.has_foreign_identity()) {
+    const SimNode* const found = FindNode(world.nodes(), id);
+    if (found == nullptr || !found->running() || found->has_foreign_identity()) {
       continue;
     }
+    const SimNode& node = *found;
     const bool has_name = server::ParseContact(member.client_address).has_value();
     if (member.peer_address == node.addresses().peer.ToString() &&
         server::ClientAddressIn(member.client_address) == node.addresses().client.ToString() &&

@@ -5,3 +5,4 @@ sim_src += files(
   'run.cc',
   'world.cc',
 )
+sim_cold_src += files('saturation.cc')

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <iterator>
 #include <memory>
 #include <set>
 #include <span>
@@ -23,23 +24,6 @@
 namespace lockstep::sim {
 namespace {
 
-// Whether a member has rejected `node` as belonging to another cluster. A node that was removed before it learned the
-// members' storage IDs gets no other response.
-bool IsRejectedAsForeign(const SimNode& node) {
-  const raft::Node& raft = node.replica().node();
-  return raft.committed_membership().membership.origin == Origin() &&
-         std::ranges::any_of(raft.claims().strangers(),
-                             [](const auto& each) { return each.second.says_so; });
-}
-
-std::uint64_t CrashesOf(const Nodes& nodes) {
-  std::uint64_t crashes = 0;
-  for (const auto& node : nodes) {
-    crashes += node->restart_count();
-  }
-  return crashes;
-}
-
 // Whether a bootstrap, a join or a move may be in progress when the faults end. Each may need any machine.
 bool MayNeedAllMachines(const Plan& plan) {
   using enum FaultKind;
@@ -49,9 +33,7 @@ bool MayNeedAllMachines(const Plan& plan) {
 }
 
 // A repair may need any machine too, and begins whenever the corruption is found.
-bool MayRepair(const Plan& plan) {
-  return plan.settings.repair != 0 && plan.settings.spares != 0 && MayLoseFiles(plan);
-}
+bool MayRepair(const Plan& plan) { return plan.settings.repair != 0 && MayLoseFiles(plan); }
 
 // Whether a leader may compact entries that a healthy follower is about to receive. That follower then
 // needs a snapshot, and loses the results of its writes.
@@ -78,7 +60,7 @@ void World::SuspendLastingFaultsIfNeeded() {
 SimTime World::EndOfDelayedWork() const {
   SimTime since = std::max(now(), network_.last_arrival());
   for (const auto& each : nodes_) {
-    if (!nemesis_.lasting().failed.contains(each->id())) {
+    if (!nemesis_.lasting().failed.contains(each->number())) {
       since = std::max(since, each->machine().latency.busy_until());
     }
   }
@@ -159,11 +141,10 @@ void World::EndLastingFaults() {
 std::vector<NodeId> World::HealthyNodes(bool only_members) const {
   std::vector<NodeId> healthy;
   for (const auto& each : nodes_) {
-    const bool is_member = judge_.committed_membership().Find(each->id()) != nullptr &&
-                           each->is_in_service() && !each->has_foreign_identity() &&
-                           !IsStranded(*each);
-    if ((is_member || !only_members) && !nemesis_.lasting().unhealthy.contains(each->id())) {
-      healthy.push_back(each->id());
+    const bool is_member = IsMember(*each) && each->is_in_service() &&
+                           !each->has_foreign_identity() && !IsStranded(*each);
+    if ((is_member || !only_members) && !nemesis_.lasting().unhealthy.contains(each->number())) {
+      healthy.push_back(each->number());
     }
   }
   return healthy;
@@ -196,15 +177,20 @@ void World::CheckProgress() {
 
   const NodeId leader = Leader();
   const Term term = node(leader).replica().node().current_term();
-  const std::uint64_t crashes = CrashesOf(nodes_);
+  std::vector<std::uint32_t> restarts;
+  std::ranges::transform(nodes_, std::back_inserter(restarts), &SimNode::restart_count);
+  const auto has_stopped = [&](const auto& each) {
+    return each->restart_count() != restarts[each->number().value - 1];
+  };
   const ModelStore& store = judge_.reference().store();
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
   Revision committed = store.revision();
   while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
     Step();
-    if (CrashesOf(nodes_) != crashes || !operators_.idle()) {
-      if (MayStopMember(plan_)) {
+    if (const auto stopped = std::ranges::find_if(nodes_, has_stopped);
+        stopped != nodes_.end() || !operators_.idle()) {
+      if (stopped != nodes_.end() ? MayStop(**stopped) : MayLoseFiles(plan_)) {
         break;  // the phase begins again afterwards
       }
       throw Violation("stable-leader",
@@ -213,9 +199,9 @@ void World::CheckProgress() {
     const raft::Node& raft = node(leader).replica().node();
     if (raft.role() != Role::kLeader || raft.current_term() != term) {
       throw Violation("stable-leader",
-                      absl::StrCat("node ", leader.value, " stopped leading term ", term.value,
-                                   " in the liveness phase:\n", PostMortem(*this)),
-                      {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
+                      absl::StrCat("node ", raft.config().id.value, " stopped leading term ",
+                                   term.value, " in the liveness phase:\n", PostMortem(*this)),
+                      {{.kind = Evidence::Kind::kLed, .node = raft.config().id, .term = term}});
     }
     if (now() < watches_due) {
       continue;
@@ -244,7 +230,7 @@ bool World::Settled() const {
   const raft::Node& leading = node(leader).replica().node();
   const ModelStore& store = judge_.reference().store();
   const auto has_settled = [&](const auto& each) {
-    return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
+    return nemesis_.lasting().unhealthy.contains(each->number()) || HasSettled(*each, leading);
   };
   const auto& members = leading.membership().membership.members;
   return std::ranges::all_of(nodes_, has_settled) && !leading.is_transferring() &&
@@ -260,9 +246,7 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
     return node.given_up() || member == nullptr || IsStranded(node);
   }
   if (member == nullptr) {
-    // A removed node must learn of its removal, unless it never knew any member.
-    return !node.running() || node.replica().node().membership().membership.members.empty() ||
-           IsRejectedAsForeign(node);
+    return !node.running() || MayMissRemoval(node);
   }
   if (!node.running()) {
     return !node.is_in_service() || IsStranded(node);
@@ -275,9 +259,31 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
          applied.value - checkpoint.value < node.config().checkpoint_entries;
 }
 
+bool World::IsMember(const SimNode& node) const {
+  return judge_.committed_membership().Find(node.id()) != nullptr;
+}
+
+// Whether the node was removed, or may still find corruption that the plan has injected.
+bool World::MayStop(const SimNode& node) const {
+  return !IsMember(node) || node.has_foreign_identity() || judge_.HasSeenAlteredData() ||
+         nemesis_.HasCorrupted(node.number());
+}
+
+// A removed node learns of its removal only from a member that it can find, and can tell from a node of another cluster.
+bool World::MayMissRemoval(const SimNode& node) const {
+  const raft::Membership known = judge_.StoredConfiguration(node.id()).membership;
+  return known.origin != judge_.committed_membership().origin ||
+         std::ranges::none_of(known.members, [this](const auto& member) {
+           const SimNode* const peer = FindNode(nodes_, member.first);
+           return peer != nullptr && IsMember(*peer) && peer->is_in_service() &&
+                  !peer->has_foreign_identity() &&
+                  member.second.peer_address == peer->addresses().peer.ToString();
+         });
+}
+
 // A bootstrap needs all initial members, or one that knows its outcome.
 bool World::IsStranded(const SimNode& node) const {
-  if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
+  if (node.has_started() || !node.flags().bootstraps() || node.flags().auto_join) {
     return false;
   }
   const auto initial_members = std::span(nodes_).first(InitialMemberCount(plan_.settings));
@@ -297,33 +303,34 @@ bool World::HasLatestVersionIfPossible() const {
   }
   return !nemesis_.lasting().empty() ||
          std::ranges::any_of(members.members, [this](const auto& member) {
-           if (member.first.value > nodes_.size()) {
-             return true;
-           }
-           const SimNode& each = node(member.first);
-           return !each.running() || each.has_foreign_identity() || each.RunsFirstRelease() ||
-                  each.RunsOlderVersion();
+           const SimNode* const each = FindNode(nodes_, member.first);
+           return each == nullptr || !each->running() || each->has_foreign_identity() ||
+                  each->RunsFirstRelease() || each->RunsOlderVersion();
          });
 }
 
 bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
   const auto is_lost = [&](const SimNode& each) {
-    return excluded.contains(each.id()) || each.given_up() || each.has_foreign_identity() ||
+    return excluded.contains(each.number()) || each.given_up() || each.has_foreign_identity() ||
            each.has_altered_data() || IsStranded(each);
   };
-  if (std::ranges::none_of(nodes_, [&](const auto& each) { return is_lost(*each); })) {
+  if (std::ranges::none_of(nodes_, [&](const auto& each) {
+        return is_lost(*each) || each->directory_count() > 1;
+      })) {
     return true;
   }
-  const auto is_left = [&](NodeId id) { return !is_lost(node(id)); };
+  const auto is_left = [&](NodeId id) {
+    const SimNode* const member = FindNode(nodes_, id);
+    return member != nullptr && !is_lost(*member);
+  };
   return LacksMajority(judge_.committed_membership(), is_left).empty() &&
          std::ranges::all_of(nodes_, [&](const auto& each) {
            if (!each->running() || each->has_foreign_identity()) {
              return true;
            }
            // A member with an outdated configuration must catch up. One with an uncommitted one may be stuck.
-           const auto& [index, members] = each->replica().node().membership();
-           return (index <= judge_.canonical().last_index() &&
-                   judge_.committed_membership().Find(each->id()) != nullptr) ||
+           const auto [index, members] = judge_.StoredConfiguration(each->id());
+           return (index <= judge_.canonical().last_index() && IsMember(*each)) ||
                   members.members.empty() || LacksMajority(members, is_left).empty();
          });
 }
@@ -338,10 +345,11 @@ Duration World::SettlingBound() const {
   const std::int64_t snapshots_us = (settings.nodes - 1) * rows * (settings.value_bytes + 200) *
                                     1000 / (1 + settings.snapshot_bytes_per_second / 1000);
   // Each machine that still joins does so in several rounds.
-  const std::int64_t elections = 40 + 20 * settings.spares;
+  const std::int64_t joins = std::max(settings.spares, settings.repair);
+  const std::int64_t elections = 40 + 20 * joins;
   // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.
   const std::int64_t joins_us =
-      5'000'000 * (settings.spares + (settings.bootstrap == kBootstrapStatic ? 0 : 1));
+      5'000'000 * (joins + (settings.bootstrap == kBootstrapStatic ? 0 : 1));
   return Microseconds(joins_us + snapshots_us + elections * settings.election_timeout_us +
                       8 * settings.attempt_timeout_us + 4 * settings.snapshot_timeout_us) +
          round_trip * (entries + 2 * rows) + nemesis_.lasting().slowest_disk * 40;
@@ -383,8 +391,8 @@ void World::CheckRetention() {
   const Settings& settings = plan_.settings;
   const Duration timeout = Microseconds(settings.election_timeout_us);
   const Duration age = Microseconds(settings.history_age_us);
-  // Waiting for a longer history age would dominate the run's time.
-  const bool expires = age != Duration() && age <= timeout * 4;
+  // If the age exceeds the whole run, no revision has expired.
+  const bool expires = age != Duration() && age <= now() - SimTime();
   const Revision newest = judge_.reference().store().revision();
   const SimTime began = now();
   SimTime swept = began;  // when a compaction was last in progress
@@ -415,7 +423,7 @@ void World::CheckRetention() {
                : "";
   };
   // A proposal that was lost is repeated after a second. A compaction may need an entry for each change.
-  const Duration bound = Seconds(2) + timeout * 10;
+  const Duration bound = Seconds(2) + std::max(timeout * 10, expires ? age * 2 : Duration());
   const SimTime limit =
       began + bound + Milliseconds(25) * std::ssize(judge_.reference().store().changes());
   for (std::string found = excess(); !found.empty() && MajorityIsLeft(); found = excess()) {
@@ -456,7 +464,8 @@ void World::CheckFilesAreKept() const {
   const auto has_given_up = [](const auto& node) {
     return node->is_repairing() || node->has_lost_files();
   };
-  if (!MayLoseFiles(plan_) && std::ranges::any_of(nodes_, has_given_up)) {
+  if (!MayLoseFiles(plan_) &&
+      (probes_.Of(Probe::kNodeRepaired) != 0 || std::ranges::any_of(nodes_, has_given_up))) {
     throw Violation("storage-errors",
                     "a node has given up its intact files:\n" + PostMortem(*this));
   }

@@ -32,6 +32,7 @@ enum Stream : std::uint64_t {
   kUsers,
   kRefusedConnections,
   kBuggify,
+  kSaturation,
 };
 
 // Notifies nodes that a peer refuses connections, as lockstepd's transport does after the peer's process has exited.
@@ -65,11 +66,12 @@ class RefusedConnections final : public NodeListener {
     const bool is_punctual = settings_.delay_spread_us * 4 <= settings_.heartbeat_interval_us &&
                              settings_.clock_drift_ppm <= 10'000;
     const bool has_faults = scheduler_.now() < SimTime{} + Microseconds(settings_.fault_phase_us);
-    if (settings_.fast_failover != 2 || !has_faults || (!is_punctual && node.id() != NodeId{1}) ||
+    if (settings_.fast_failover != 2 || !has_faults ||
+        (!is_punctual && node.number() != NodeId{1}) ||
         !std::holds_alternative<raft::AppendEntries>(message.body) || !random_.Chance(1, 4)) {
       return;
     }
-    SimNode* const receiver = nodes_[node.id().value - 1].get();
+    SimNode* const receiver = nodes_[node.number().value - 1].get();
     scheduler_.Call(WithinAHeartbeat(), [receiver, peer = message.from] {
       if (peer != receiver->id()) {  // a stray message may be the node's own
         receiver->Deliver(SimDriver::RefusedConnection{peer});
@@ -87,7 +89,7 @@ class RefusedConnections final : public NodeListener {
       if (peer->running()) {
         return;
       }
-      if (!network_.IsCut(node->id(), peer->id())) {
+      if (peer->id() != NodeId() && !network_.IsCut(node->number(), peer->number())) {
         node->Deliver(SimDriver::RefusedConnection{peer->id()});
       }
       Connect(node, peer, attempts - 1);
@@ -148,8 +150,8 @@ World::World(const Plan& plan, Trace& trace)
       user_world_{plan, nodes_, scheduler_, calls_, liveness_, judge_, probes_, recorder_},
       clients_(user_world_, Random(plan.seed).Child(kClients)),
       users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
-      identities_(plan.settings, judge_),
-      operators_(user_world_, identities_, fault_free_, Random(plan.seed).Child(kOperators)),
+      identities_(plan.settings, judge_, nodes_),
+      operators_(user_world_, fault_free_, Random(plan.seed).Child(kOperators)),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, program_, operators_, judge_,
                        scheduler_, probes_},
                trace, recorder_, fault_free_),
@@ -257,6 +259,10 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   clients_.CheckRefusals();
   users_.CheckEnd();
   CheckHistory();
+  if (plan_.settings.saturated_rounds != 0 && MajorityIsLeft()) {
+    saturation_.emplace(*this, scheduler_, Random(plan_.seed).Child(kSaturation)).Run();
+    CheckServicesAtRest();
+  }
 }
 
 void World::Handle(const ProgramInput& input) {
@@ -330,17 +336,9 @@ void World::RunUntil(SimTime time) {
 
 void World::Dispatch(const Event& event) {
   switch (event.kind) {
-    case EventKind::kDeliver: {
-      const std::optional<raft::Message> message = network_.Take(event);
-      if (message.has_value()) {
-        SimNode& receiver = node(NodeId{event.target});
-        if (message->from != NodeId() && message->from.value <= nodes_.size()) {
-          receiver.AcceptPeer(node(message->from));
-        }
-        receiver.Receive(*message);
-      }
-      return;
-    }
+    case EventKind::kDeliver:
+    case EventKind::kLinkReady:
+      return HandleNetworkEvent(event, network_, nodes_);
     case EventKind::kClientOperation:
       if (const PlannedOperation& operation = plan_.operations[event.payload];
           !RowOf(operation.action).is_single_request()) {
@@ -356,11 +354,6 @@ void World::Dispatch(const Event& event) {
         BeginOrArm(plan_.faults[event.payload]);
       }
       ScheduleNextFault();
-      return;
-    case EventKind::kLinkReady:
-      if (const std::optional<Network::Loss> loss = network_.NoticedLoss(event); loss.has_value()) {
-        node(loss->from).Deliver(SimDriver::LostMessages{loss->to});
-      }
       return;
     case EventKind::kCallback:
       scheduler_.RunCallback(event);

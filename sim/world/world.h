@@ -32,6 +32,7 @@
 #include "sim/workload/operator.h"
 #include "sim/workload/users.h"
 #include "sim/world/backups.h"
+#include "sim/world/saturation.h"
 
 namespace lockstep::sim {
 
@@ -87,8 +88,10 @@ class World {
   SimTime now() const { return scheduler_.now(); }
   std::uint64_t events() const { return scheduler_.popped(); }
   const Plan& plan() const { return plan_; }
+  // These take a machine's number, which is also what HealthyNodes() and Leader() return.
   SimNode& node(NodeId id) { return *nodes_[id.value - 1]; }
   const SimNode& node(NodeId id) const { return *nodes_[id.value - 1]; }
+  const Nodes& nodes() const { return nodes_; }
   std::size_t node_count() const { return nodes_.size(); }
   Network& network() { return network_; }
   const Network& network() const { return network_; }
@@ -128,6 +131,9 @@ class World {
   void CheckRetention();
   void CheckQuietAtRest();
   void CheckHistory();
+  bool IsMember(const SimNode& node) const;
+  bool MayStop(const SimNode& node) const;
+  bool MayMissRemoval(const SimNode& node) const;
   bool IsStranded(const SimNode& node) const;
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;
   void ScheduleNextOperation();
@@ -168,6 +174,7 @@ class World {
   bool healed_ = false;
   Backups backups_;
   std::optional<std::uint64_t> events_max_;
+  std::optional<Saturation> saturation_;
 };
 
 }  // namespace lockstep::sim

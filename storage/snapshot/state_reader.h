@@ -21,9 +21,10 @@ namespace lockstep::storage {
 class StateReader {
  public:
   // Opens a view of the last commit. REQUIRES: StateStore::StartWriting() has succeeded for the file at `path`, and the
-  // store outlives the reader.
+  // store outlives the reader. If the store may be serving a Raft snapshot, `pin` is from its PinValueFiles().
   static absl::StatusOr<std::unique_ptr<StateReader>> Open(const std::string& path,
-                                                           const std::string& vfs);
+                                                           const std::string& vfs,
+                                                           std::shared_ptr<void> pin = nullptr);
 
   const kv::Summary& summary() const { return stored_.summary; }
 
@@ -38,9 +39,11 @@ class StateReader {
   const RowView& row() const { return rows_.row(); }
 
  private:
-  StateReader(std::unique_ptr<Connection> connection, StoredSummary stored)
-      : connection_(std::move(connection)), stored_(std::move(stored)) {}
+  StateReader(std::unique_ptr<Connection> connection, StoredSummary stored,
+              std::shared_ptr<void> pin)
+      : pin_(std::move(pin)), connection_(std::move(connection)), stored_(std::move(stored)) {}
 
+  const std::shared_ptr<void> pin_;
   std::unique_ptr<Connection> connection_;
   const StoredSummary stored_;
   RowReader rows_;

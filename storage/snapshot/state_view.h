@@ -37,6 +37,8 @@ class StateView {
   // Lets go of what the view held, if there is one.
   absl::Status Close();
 
+  std::uint64_t number() const { return number_; }
+
  private:
   explicit StateView(std::unique_ptr<Connection> connection) : connection_(std::move(connection)) {}
   absl::Status Begin(std::uint64_t number);

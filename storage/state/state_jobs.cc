@@ -52,10 +52,22 @@ absl::StatusOr<StateResult> Do(const DefragmentStep&, Disk& disk) {
   return StateResult(result);
 }
 
+absl::StatusOr<StateResult> Do(raft::SpillJob& job, Disk& disk) {
+  LOCKSTEP_ASSIGN_OR_RETURN(raft::SpilledChunk chunk, disk.Spill(job));
+  if (auto* const write = std::get_if<raft::SpillWrite>(&job)) {
+    write->entries.clear();  // the caller may keep the job during the next checkpoint
+  }
+  return std::holds_alternative<raft::SpillRead>(job) ? StateResult(std::move(chunk)) : Spilled();
+}
+
 }  // namespace
 
 std::vector<StateJob> TakeStateJobs(Effects& effects) {
   std::vector<StateJob> jobs;
+  for (raft::SpillJob& job :
+       std::exchange(effects.spill_jobs, {})) {  // first, since they free memory
+    jobs.emplace_back(std::move(job));
+  }
   for (StateWrite& write : std::exchange(effects.state_writes, {})) {
     jobs.emplace_back(std::move(write));
   }
@@ -91,6 +103,8 @@ void Report(StateResult result, Replica& replica, Instant now) {
     replica.SnapshotPartStored(stored->id, std::move(stored->outcome), now);
   } else if (auto* read = std::get_if<PartRead>(&result)) {
     replica.SnapshotPartRead(read->wanted.peer, read->wanted.view, std::move(read->part), now);
+  } else if (auto* chunk = std::get_if<raft::SpilledChunk>(&result)) {
+    replica.SpillLoaded(std::move(*chunk), now);
   } else if (std::holds_alternative<Maintained>(result)) {
     replica.Maintained(now);
   }

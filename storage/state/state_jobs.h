@@ -20,7 +20,8 @@ namespace lockstep::storage {
 struct CloseView {};
 struct DefragmentStep {};
 
-using StateJob = std::variant<StateWrite, CloseView, raft::PartWanted, Maintenance, DefragmentStep>;
+using StateJob = std::variant<StateWrite, CloseView, raft::PartWanted, Maintenance, DefragmentStep,
+                              raft::SpillJob>;
 
 // Moves the work on state.db out of `effects`, in execution order.
 std::vector<StateJob> TakeStateJobs(Effects& effects);
@@ -34,9 +35,10 @@ struct PartRead {
   raft::SnapshotPart part;
 };
 struct Maintained {};  // a step of scrubbing and freeing space is complete
+struct Spilled {};     // a SpillJob other than a read is complete
 // The result of a job for the replica. A CheckpointId means that the checkpoint is stored.
-using StateResult =
-    std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained, DefragmentResult>;
+using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained,
+                                 DefragmentResult, Spilled, raft::SpilledChunk>;
 
 // Runs one job, and consumes the deltas of a checkpoint. An error is fatal for the node.
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk);

@@ -71,6 +71,8 @@ class StateStore::Impl {
         writer_(std::move(file.connection)) {}
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
+  const Connection& writer() const { return *writer_; }
+  std::shared_ptr<void> PinValueFiles() const { return statements_->files.pins().Pin(); }
   ~Impl() {
     if (written_ && !failure_.ok()) {
       // The file stays as it is. If not even this works, nothing more can be done.
@@ -136,8 +138,10 @@ class StateStore::Impl {
   // `cleaned_bytes` is in addition to the delta's own share.
   absl::Status TryApply(const kv::Delta& delta, std::uint64_t cleaned_bytes = 0);
   ValueFileSet::Cleaning PlanCleaning(std::uint64_t bytes) const {
+    const std::optional<std::uint32_t> pinned = statements_->files.pins().last_file_of_view();
     return statements_->files.PlanCleaning(
-        {bytes, 4 * TidyBytesMax(), is_disk_short_, /*is_busy=*/idle_steps_ == 0});
+        {bytes, pinned ? OptionalWriteBytes(disk_free_bytes_) : 4 * TidyBytesMax(), is_disk_short_,
+         /*is_busy=*/idle_steps_ == 0, pinned.value_or(0)});
   }
   absl::StatusOr<PartOutcome> TryStorePart(const raft::SnapshotPart& part,
                                            std::uint64_t reserve_bytes);
@@ -575,6 +579,7 @@ absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(std::span<const 
   if (statements_ == nullptr) {
     return ValueReader(*writer_).Read(rows);  // no other connection can read yet
   }
+  const std::shared_ptr<void> pin = PinValueFiles();
   Loader& own = loaders_.at(loader);
   if (!own.values.has_value()) {
     LOCKSTEP_ASSIGN_OR_RETURN(own.connection, ConnectToRead(writer_->path(), vfs_));
@@ -602,6 +607,7 @@ absl::Status StateStore::Impl::Apply(const kv::Delta& delta) {
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   CORE_ASSERT(statements_ != nullptr);
   LOCKSTEP_RETURN_IF_ERROR(Remember(TryApply(delta)));
+  LOCKSTEP_RETURN_IF_ERROR(Remember(statements_->files.DeleteUnpinned()));
   return Remember(MoveWal());
 }
 
@@ -800,14 +806,23 @@ absl::StatusOr<raft::SnapshotPart> StateStore::Impl::ReadPart(const raft::PartWa
     LOCKSTEP_RETURN_IF_ERROR(Remember(view.status(), &view_failure_));
     view_ = *std::move(view);
   }
+  const std::shared_ptr<void> pin = PinValueFiles();
+  const bool begins = view_->number() != wanted.view;
   absl::StatusOr<raft::SnapshotPart> part = view_->ReadPart(wanted);
+  if (begins) {
+    statements_->files.pins().SetViewOpen(true);
+  }
   LOCKSTEP_RETURN_IF_ERROR(Remember(part.status(), &view_failure_));
   return part;
 }
 
 absl::Status StateStore::Impl::CloseView() {
   LOCKSTEP_RETURN_IF_ERROR(view_failure_);
-  return view_ == nullptr ? absl::OkStatus() : Remember(view_->Close(), &view_failure_);
+  if (view_ == nullptr) {
+    return absl::OkStatus();
+  }
+  statements_->files.pins().SetViewOpen(false);
+  return Remember(view_->Close(), &view_failure_);
 }
 
 absl::StatusOr<StateStore> StateStore::Open(const std::string& path, const std::string& vfs,
@@ -821,6 +836,10 @@ StateStore::StateStore(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 StateStore::StateStore(StateStore&&) noexcept = default;
 StateStore& StateStore::operator=(StateStore&&) noexcept = default;
 StateStore::~StateStore() = default;
+
+std::string StateStore::path() const { return impl_->writer().path(); }
+std::string StateStore::vfs() const { return impl_->writer().vfs(); }
+std::shared_ptr<void> StateStore::PinValueFiles() const { return impl_->PinValueFiles(); }
 
 bool StateStore::is_new() const { return impl_->is_new(); }
 bool StateStore::made() const { return impl_->made(); }

@@ -174,6 +174,11 @@ class StateStore {
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
 
+  // Returns the pin that a StateReader needs. Thread-safe. REQUIRES: StartWriting() has succeeded.
+  std::shared_ptr<void> PinValueFiles() const;
+  std::string path() const;
+  std::string vfs() const;
+
   // As ValueReader::Read(). REQUIRES: the file has today's format; loader < kLoaders.
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader = 0);

@@ -29,6 +29,7 @@ void ValueFileSet::AddBlock(std::uint32_t file, std::uint64_t block, std::uint64
   entry.live_bytes += live_bytes;
   entry.blocks.push_back(block);
   last_number_ = std::max(last_number_, file);
+  pins_.SetLastFile(last_number_);
 }
 
 void ValueFileSet::Release(std::uint32_t file, std::uint64_t bytes) {
@@ -80,7 +81,8 @@ ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) 
   const std::uint64_t live_sixteenths_min = needs_space ? 15 : 4;
   std::vector<std::pair<std::uint64_t, std::uint32_t>> sparse;
   for (const auto& [number, file] : files_) {
-    if (file.live_bytes > 0 && file.live_bytes * 16 < file.size.block_bytes * live_sixteenths_min) {
+    if (number > limits.after && file.live_bytes > 0 &&
+        file.live_bytes * 16 < file.size.block_bytes * live_sixteenths_min) {
       sparse.emplace_back(LiveDiskBytes(number), number);
     }
   }
@@ -126,18 +128,42 @@ bool ValueFileSet::HasUnused() const {
   return std::ranges::any_of(files_, [](const auto& each) { return each.second.live_bytes == 0; });
 }
 
-absl::Status ValueFileSet::DeleteUnused() {
-  for (auto each = files_.begin(); each != files_.end();) {
-    const auto& [number, file] = *each;
-    if (file.live_bytes > 0) {
-      ++each;
-      continue;
+std::vector<std::uint32_t> ValueFileSet::ListUnused() const {
+  std::vector<std::uint32_t> unused;
+  for (const auto& [number, file] : files_) {
+    if (file.live_bytes == 0) {
+      unused.push_back(number);
     }
-    readers_->Close(number);
-    LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(ValueFilePath(state_.path(), number), state_.vfs()));
-    file_bytes_ -= file.size.file_bytes;
-    each = files_.erase(each);
   }
+  return unused;
+}
+
+absl::Status ValueFileSet::DeleteUnused() {
+  retired_.clear();
+  for (const std::uint32_t number : ListUnused()) {
+    LOCKSTEP_RETURN_IF_ERROR(Delete(number));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ValueFileSet::DeleteUnpinned() {
+  // In this order, because a view is open before it releases its pin.
+  const auto pinned = earlier_pins_.expired() ? pins_.last_file_of_view() : std::nullopt;
+  if (!pinned) {
+    return absl::OkStatus();
+  }
+  for (const std::uint32_t number : retired_) {
+    LOCKSTEP_RETURN_IF_ERROR(number > *pinned ? Delete(number) : absl::OkStatus());
+  }
+  retired_ = ListUnused();
+  earlier_pins_ = pins_.ObservePins();
+  return absl::OkStatus();
+}
+
+absl::Status ValueFileSet::Delete(std::uint32_t number) {
+  readers_->Close(number);
+  LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(ValueFilePath(state_.path(), number), state_.vfs()));
+  file_bytes_ -= files_.extract(number).mapped().size.file_bytes;
   return absl::OkStatus();
 }
 

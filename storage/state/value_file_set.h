@@ -5,6 +5,8 @@
 //   (1) A file is durable before state.db commits an index that refers to it.
 //   (2) A file is deleted only after the commit that dropped its last block has been moved from the write-ahead log
 //       into state.db. No reader then sees an earlier commit, and no torn log can bring one back.
+//       A Raft snapshot prevents that move. A file that is newer than the snapshot is then deleted once all other readers
+//       of earlier commits have finished, and a later commit shows that the log was not torn there.
 //   (3) A crash may leave files that no index refers to. A node deletes them when it starts.
 
 #ifndef LOCKSTEP_STORAGE_STATE_VALUE_FILE_SET_H_
@@ -21,6 +23,7 @@
 #include "absl/status/statusor.h"
 #include "storage/sqlite/sqlite.h"
 #include "storage/state/value_file.h"
+#include "storage/state/value_file_pins.h"
 
 namespace lockstep::storage {
 
@@ -28,7 +31,7 @@ namespace lockstep::storage {
 std::uint64_t DeadShare(std::uint64_t disk_bytes, std::uint64_t live_bytes,
                         std::uint64_t all_bytes);
 
-// Not thread-safe, except for readers(). Sizes of blocks and rows are those before compression.
+// Not thread-safe, except for readers() and pins(). Sizes of blocks and rows are those before compression.
 class ValueFileSet {
  public:
   // `state` is the writing connection to state.db, and must outlive this.
@@ -57,6 +60,7 @@ class ValueFileSet {
     // Under heavy writes, sparse files soon become unused for free. They are then cleaned only while more than half of
     // all files is dead.
     bool is_busy = false;
+    std::uint32_t after = 0;  // files up to this number cannot be deleted now
   };
   struct Cleaning {
     std::vector<std::uint32_t> files;
@@ -80,6 +84,9 @@ class ValueFileSet {
   bool HasUnused() const;
   // Deletes the files without live bytes. REQUIRES: INVARIANT 2.
   absl::Status DeleteUnused();
+  // Deletes the files that were unused at an earlier call, and that no reader can see. Call it after a commit.
+  absl::Status DeleteUnpinned();
+  ValueFilePins& pins() { return pins_; }
 
   std::uint64_t file_bytes() const { return file_bytes_; }
   const std::shared_ptr<ValueFileReaders>& readers() const { return readers_; }
@@ -92,6 +99,9 @@ class ValueFileSet {
     bool may_have_dead_rows = false;
   };
 
+  std::vector<std::uint32_t> ListUnused() const;
+  absl::Status Delete(std::uint32_t number);
+
   const Connection& state_;
   const std::shared_ptr<ValueFileReaders> readers_;
   std::map<std::uint32_t, File> files_;  // by number
@@ -99,6 +109,10 @@ class ValueFileSet {
   std::uint32_t last_number_ = 0;
   bool is_writing_ = false;
   std::unique_ptr<ValueFileWriter> writer_;
+  ValueFilePins pins_;
+  std::vector<std::uint32_t>
+      retired_;  // unused files, which only the view and `earlier_pins_` may read
+  std::weak_ptr<void> earlier_pins_;
 };
 
 }  // namespace lockstep::storage

@@ -34,7 +34,7 @@ LAYERS = {
     'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine',
             'check/model', 'check/api', 'check/judge', 'check', 'check/raft', 'check/kv', 'check/storage',
             'check/membership', 'check/liveness', 'report', 'drills',
-            'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'program',
+            'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'load', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
                'node/auth', 'node/backup', 'node/native',
@@ -80,8 +80,10 @@ GRPC = re.compile(r'^(grpc|grpcpp|grpc\+\+)/')
 INCLUDE_EXCEPTIONS = {
     ('sim/history/linearizability', 'absl/container/flat_hash_map.h'):
         'the checker looks up in them and never iterates',
+    ('sim/base/heap.cc', 'absl/container/flat_hash_map.h'): 'only sums up what it iterates',
+    ('core/memory/', 'atomic'): 'the real shell releases memory from several threads',
     ('server/node/', 'atomic'): 'the real shell calls it from several threads',
-    ('storage/state/value_file.h', 'mutex'): "the real shell's load threads share the open files",
+    ('storage/state/value_file', 'mutex'): "the real shell's load threads share the open files",
     ('storage/store_disk.h', 'atomic'): 'the real shell reads the free space from several threads',
     ('server/node/datadir/directory.cc', 'absl/time/civil_time.h'): 'calendar arithmetic; no clock or time zone',
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',

@@ -9,6 +9,7 @@ sim_parts_tests = {
     'disk/disk_model_test.cc', 'disk/disk_sharing_test.cc', 'disk/disk_test.cc', 'disk/disk_vfs_test.cc'],
   'storage_crash' : ['disk/format_change_test.cc', 'disk/storage_crash_test.cc', 'disk/storage_lock_test.cc'],
   'value_files' : ['disk/value_files_test.cc'],
+  'spill_store' : ['disk/spill_store_test.cc'],
   'linearizability' : ['history/linearizability_given_test.cc', 'history/linearizability_proof_test.cc',
     'history/linearizability_property_test.cc', 'history/linearizability_test.cc', 'history/linearizability_windows_test.cc'],
   'history' : ['history/history_check_command_test.cc', 'history/history_file_test.cc', 'history/history_test.cc'],
@@ -38,8 +39,9 @@ sim_tests = {
     'workload/workloads_test.cc', 'world/world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults/faults_test.cc'],
+  'saturation' : ['world/saturation_test.cc'],
   'fields' : ['plan/fields_test.cc'],
-  'membership' : ['world/membership_test.cc'],
+  'membership' : ['world/deployment_test.cc', 'world/membership_test.cc'],
   'api_coverage' : ['workload/api_coverage_test.cc'],
   # These fork, so nothing else is in their process.
   'search' : ['hunt/hunt_test.cc', 'hunt/shrink_test.cc', 'hunt/worker_pool_test.cc'],

@@ -156,7 +156,8 @@ std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_aw
 }
 
 Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool is_awaited,
-                                                  std::vector<AuditRecord>* audit, Work& work) {
+                                                  std::vector<AuditRecord>* audit, Work& work,
+                                                  std::uint64_t result_bytes_max) {
   CORE_ASSERT(!is_applying());
   CORE_ASSERT(entry.index == applied_index_.Next());
   CORE_ASSERT(entry.term >= applied_term_);
@@ -175,6 +176,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
   if (auto* transact = std::get_if<TransactView>(&expected.command)) {
     transact->transaction.source = &payload;
   }
+  result_bytes_max_ = is_awaited ? result_bytes_max : 0;
   applied_index_ = entry.index;
   applied_term_ = entry.term;
   time_ = entry.time;
@@ -379,11 +381,17 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
   if (hosted_.IsWrittenBy(command.transaction)) hosted_.Discard();
   const Store::Mode mode{.may_refuse = rules() >= raft::kRulesWithOwners,
                          .wants_results = is_awaited || remembered};
+  // All members must save the same reply, whatever memory they have.
+  work.SetResultBytesMax(
+      std::max(result_bytes_max_, remembered ? sessions_.kept_reply_bytes_max() : 0));
   TransactionResult result;
   const std::optional<CommandError> error =
       co_await store_.Execute(command.transaction, mode, work, &result);
   if (error.has_value()) co_return *error;
-  if (remembered) sessions_.Save(command.session, command.sequence, result);
+  if (remembered) {
+    sessions_.Save(command.session, command.sequence, result, work.is_result_complete());
+  }
+  if (!work.is_result_complete()) co_return CommandError::kReplyForgotten;
   co_return std::move(result);
 }
 

@@ -63,9 +63,11 @@ class Machine {
   // transaction unless `is_awaited`: they cost time. What it changes is appended to `audit`, if given.
   // REQUIRES: entry.index follows summary().applied_index; term and time do not decrease; the
   // payload of a membership entry can be decoded; WhyNotAppliable() is nullopt.
+  // A transaction whose result exceeds `result_bytes_max` is executed, but may return kReplyForgotten.
   // While it is paused, is_applying(): no other entry may be applied or expected, and the machine must not move.
   Task<std::optional<CommandResult>> Apply(const raft::Entry& entry, bool is_awaited,
-                                           std::vector<AuditRecord>* audit, Work& work);
+                                           std::vector<AuditRecord>* audit, Work& work,
+                                           std::uint64_t result_bytes_max = kUnlimited);
   // The same without a pause. REQUIRES: the values that it needs are in memory.
   std::optional<CommandResult> Apply(const raft::Entry& entry, bool is_awaited = true,
                                      std::vector<AuditRecord>* audit = nullptr);
@@ -139,6 +141,7 @@ class Machine {
 
   std::size_t key_count() const { return before_ ? keys_before_ : store_.size(); }
   std::size_t session_count() const { return sessions_.size(); }
+  std::uint64_t session_reply_bytes() const { return sessions_.reply_bytes(); }
 
  private:
   // Why the command must not be executed.
@@ -169,6 +172,7 @@ class Machine {
   // The summary before the entry in progress, if that entry may pause.
   std::optional<Summary> before_;
   std::size_t keys_before_ = 0;
+  std::uint64_t result_bytes_max_ = kUnlimited;  // for the entry in progress
   // Of the last entry applied.
   Index applied_index_;
   Term applied_term_;

@@ -10,6 +10,7 @@
 #include "core/kv/command/payload.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/format/tables.h"
+#include "core/kv/mvcc/work.h"
 
 namespace lockstep::kv {
 namespace {
@@ -30,12 +31,11 @@ std::uint64_t OverheadOf(const TransactionResult& reply) {
 
 std::uint64_t OverheadOf(const OperationResult& result) {
   constexpr std::uint64_t kResultBytes = 104;
-  constexpr std::uint64_t kKeyValueBytes = 96;
   std::uint64_t bytes = kResultBytes;
   if (const auto* range = std::get_if<RangeResult>(&result)) {
-    bytes += kKeyValueBytes * range->found.size();
+    bytes += kResultKeyValueBytes * range->found.size();
   } else if (const auto* removal = std::get_if<DeleteRangeResult>(&result)) {
-    bytes += kKeyValueBytes * removal->previous.size();
+    bytes += kResultKeyValueBytes * removal->previous.size();
   } else if (const auto* nested = std::get_if<NestedResult>(&result)) {
     bytes += OverheadOf(nested->result.front());
   }
@@ -201,12 +201,13 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
   return std::nullopt;
 }
 
-void Sessions::Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply) {
+void Sessions::Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply,
+                    bool is_complete) {
   const auto found = sessions_.find(id);
   CORE_ASSERT(found != sessions_.end());
   CORE_ASSERT(sequence > found->second.acknowledged);
   // A reply that is not kept is not even copied: it may have millions of keys.
-  const bool is_kept = rules_ < 2 || SizeOf(reply) <= bounds_.kept_reply_bytes_max;
+  const bool is_kept = rules_ < 2 || (is_complete && SizeOf(reply) <= bounds_.kept_reply_bytes_max);
   AddReply(id, found->second, sequence, is_kept ? reply : TransactionResult());
   if (rules_ < 2) return;
   if (!is_kept) ForgetReply(id, found->second, found->second.replies.find(sequence));

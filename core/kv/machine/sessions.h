@@ -74,7 +74,13 @@ class Sessions {
                                      std::uint64_t acknowledged, bool remembered, ClusterTime now);
 
   // REQUIRES: the last call was an Admit() of this command, which returned nullopt.
-  void Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply);
+  // A reply may be incomplete only if it would exceed kept_reply_bytes_max().
+  void Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply,
+            bool is_complete = true);
+  std::uint64_t kept_reply_bytes_max() const {
+    return rules_ < 2 ? UINT64_MAX : bounds_.kept_reply_bytes_max;
+  }
+  std::uint64_t reply_bytes() const { return reply_bytes_; }
 
   // Whether each session fits a row. From rules 2 on they do.
   bool CanBeStored() const;

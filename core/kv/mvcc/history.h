@@ -11,6 +11,7 @@
 #ifndef LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
 #define LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -146,10 +147,12 @@ class History {
   std::size_t size() const { return tree_.live_count(); }  // keys that are not deleted
   // The approximate memory of keys and versions, without values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
-  // bytes(), plus the memory needed to delete all keys in one entry: a tombstone for each, and its copy for the disk.
+  // bytes(), plus a reserve for the larger of two events that a follower cannot refuse. Deleting all keys takes a
+  // tombstone for each, and its copy for the disk. Installing a snapshot takes a second index, which can also use the
+  // memory of the log and the cache.
   std::size_t reserved_bytes() const {
     constexpr std::size_t kDeleteBytes = 144;
-    return bytes() + kDeleteBytes * size() + live_key_bytes_;
+    return bytes() + std::max(kDeleteBytes * size() + live_key_bytes_, bytes() * 3 / 7);
   }
   // The cache is not replicated state, so readers may add loaded values to it.
   ValueCache& cache() const { return cache_; }
@@ -164,6 +167,11 @@ class History {
   std::uint64_t erased_bytes() const { return erased_bytes_; }
   // The size of superseded versions and tombstones.
   std::uint64_t past_bytes() const { return past_bytes_; }
+  // The memory of all keys, and the length of those that are not deleted.
+  std::size_t key_bytes() const { return key_bytes_; }
+  std::size_t live_key_bytes() const { return live_key_bytes_; }
+  // A Key, its allocation, and its slots in the two indexes.
+  static constexpr std::size_t kKeyOverheadBytes = 72;
 
   // CPU prefetch hints for a key that is about to change. Call them in this order: each reads the memory that the
   // previous one prefetched.
@@ -180,8 +188,6 @@ class History {
 
  private:
   static constexpr std::size_t kKeyBytesFetched = 32;
-  // A Key, its allocation, and its slots in the two indexes.
-  static constexpr std::size_t kKeyOverheadBytes = 72;
 
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string_view>
+#include <variant>
 
 #include "core/kv/mvcc/selection.h"
 
@@ -26,6 +27,62 @@ bool SortsTooMany(const Store& store, const TransactionView& transaction, std::u
       transaction.nested.begin(), transaction.nested.end(),
       [&](const TransactionView& nested) { return SortsTooMany(store, nested, bytes_max, work); });
 }
+
+class CostCounter {
+ public:
+  explicit CostCounter(const Store& store) : store_(store) {}
+
+  void Add(const Transaction& transaction) {
+    for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+      for (const Operation& operation : *branch) {
+        std::visit([this](const auto& one) { Add(one); }, operation);
+      }
+    }
+  }
+
+  TransactionCost cost;
+
+ private:
+  void Add(const Get& get) { AddResult(get.key); }
+  void Add(const Delete& removal) { AddResult(removal.key); }
+  void Add(const Put& put) {
+    if (!put.without_previous) AddResult(put.key);
+    if (put.keeps_value) {
+      ++cost.kept_values;
+      cost.kept_bytes += ValueBytes(put.key);
+    }
+  }
+  void Add(const Range& range) {
+    if (!range.count_only && !store_.Refuses(range)) AddResult(range.keys, range.revision);
+  }
+  void Add(const DeleteRange& removal) {
+    if (!removal.without_previous) AddResult(removal.keys, {});
+  }
+  void Add(const Nested& nested) { Add(nested.transaction.front()); }
+
+  std::uint64_t ValueBytes(std::string_view key, Revision revision = {}) const {
+    const Version* const version = store_.history().FindAt(key, revision);
+    return version == nullptr ? 0 : version->value_size();
+  }
+  void AddResult(std::string_view key, Revision revision = {}) {
+    cost.result_bytes += kKeyValueMemoryBytes + key.size() + ValueBytes(key, revision);
+  }
+  void AddResult(const KeyRange& keys, Revision revision) {
+    if (keys.end.empty()) return AddResult(keys.key, revision);
+    cost.returns_range = true;
+    if (cost.has_long_range) return;
+    Work work(store_.history(), {}, {.slice = units_left_});
+    const auto add = [this](const Version& version) {
+      cost.result_bytes += kKeyValueMemoryBytes + version.key->key().size() + version.value_size();
+      return true;
+    };
+    cost.has_long_range = !store_.history().Walk(keys.key, keys.end, revision, work, add).is_done();
+    units_left_ -= std::min(units_left_, work.TakeEffort().units);
+  }
+
+  const Store& store_;
+  std::uint64_t units_left_ = 512;
+};
 
 }  // namespace
 
@@ -53,6 +110,12 @@ void PrefetchValues(const Store& store, const TransactionView& transaction, bool
       prefetch(operation.key);
     }
   }
+}
+
+TransactionCost CostOf(const Store& store, const Transaction& transaction) {
+  CostCounter counter(store);
+  counter.Add(transaction);
+  return counter.cost;
 }
 
 bool SortsTooManyValues(const Store& store, const TransactionView& transaction,

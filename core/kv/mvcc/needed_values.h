@@ -22,6 +22,17 @@ bool SortsTooManyValues(const Store& store, const TransactionView& transaction,
                         std::uint64_t bytes_max);
 inline constexpr std::uint64_t kSortedKeysMax = 65'536;
 
+// What a transaction takes in memory if it runs now, in either branch.
+struct TransactionCost {
+  std::uint64_t result_bytes = 0;
+  bool returns_range = false;
+  bool has_long_range = false;  // which result_bytes omits, because counting it would take long
+  // The puts that keep their value, and the size of these values. Each is copied, though no log entry contains it.
+  std::uint64_t kept_values = 0;
+  std::uint64_t kept_bytes = 0;
+};
+TransactionCost CostOf(const Store& store, const Transaction& transaction);
+
 }  // namespace lockstep::kv
 
 #endif  // LOCKSTEP_CORE_KV_MVCC_NEEDED_VALUES_H_

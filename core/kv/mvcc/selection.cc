@@ -86,6 +86,7 @@ Task<> SelectMany(const History& history, const Range& range, Work& work, RangeR
   const Selection selection = co_await SelectKeys(history, range, work);
   result->count = selection.count;
   result->more = selection.more;
+  if (!work.MayAddToResult(selection.bytes, selection.keys.size())) co_return {};
   co_await work.Reserve(selection.bytes, selection.keys.size());
   result->found.reserve(selection.keys.size());
   for (const Key* key : selection.keys) {

@@ -259,6 +259,18 @@ Task<bool> Store::ReplyFits(const TransactionView& transaction, const Path& path
   co_return size.bytes <= reply_bytes_max_;
 }
 
+Task<> Store::ReserveResult(const TransactionView& transaction, Work& work) const {
+  Path path;
+  co_await AddPath(transaction, path, work);
+  Path::const_iterator next = path.begin();
+  if (Refuses(transaction, next, work.revision()).has_value()) co_return {};
+  ReplySize size{.selects = true};
+  next = path.begin();
+  co_await AddReplySize(transaction, next, size, work);
+  co_await work.Reserve(size.bytes, size.keys);
+  co_return {};
+}
+
 Task<> Store::AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
                            ReplySize& size, Work& work) const {
   using Kind = OperationView::Kind;
@@ -308,11 +320,11 @@ Task<std::uint64_t> Store::SizeOf(const Range& range, Work& work) const {
 }
 
 // What a range returns before the transaction, and the keys in it that earlier operations have named.
-Task<std::uint64_t> Store::SelectedSizeOf(const Range& range, const ReplySize& before,
-                                          Work& work) const {
+Task<std::uint64_t> Store::SelectedSizeOf(const Range& range, ReplySize& before, Work& work) const {
   if (range.count_only) co_return 0;
   const Selection selection = co_await SelectKeys(history_, range, work);
   std::uint64_t bytes = selection.bytes;
+  before.keys += selection.keys.size();
   const auto& [first, end] = range.keys;
   for (auto named = before.values.lower_bound(first); named != before.values.end(); ++named) {
     const auto& [key, value_bytes] = *named;
@@ -464,7 +476,8 @@ Task<> Store::DeleteRange(const OperationView& removal, Execution& execution,
     return true;
   };
   co_await history_.Walk(removal.key, removal.end, Revision(), work, collect);
-  const bool wants_previous = result != nullptr && !removal.without_previous;
+  const bool wants_previous =
+      result != nullptr && !removal.without_previous && work.MayAddToResult(0, found.size());
   if (result != nullptr) result->deleted = found.size();
   if (wants_previous) result->previous.reserve(found.size());
   std::string name;  // a delete may free the key itself

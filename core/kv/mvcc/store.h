@@ -73,6 +73,8 @@ class Store {
   // Sets `result`, unless it returns why it refuses.
   Task<std::optional<CommandError>> Execute(const TransactionView& transaction, Mode mode,
                                             Work& work, TransactionResult* result);
+  // Changes nothing, but reserves in `work` what the result of Execute() would take at its revision.
+  Task<> ReserveResult(const TransactionView& transaction, Work& work) const;
   // REQUIRES: it would not be refused.
   TransactionResult Execute(const TransactionView& transaction, bool wants_results = true);
 
@@ -131,6 +133,7 @@ class Store {
     std::uint64_t bytes = 0;
     std::uint64_t put = 0;                                  // by the operations so far
     std::map<std::string_view, std::uint64_t> values = {};  // of the keys they named
+    std::uint64_t keys = 0;                                 // in the ranges that were selected
   };
 
   // A transaction while it is executed.
@@ -153,7 +156,7 @@ class Store {
   Task<> AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
                       ReplySize& size, Work& work) const;
   Task<std::uint64_t> SizeOf(const Range& range, Work& work) const;
-  Task<std::uint64_t> SelectedSizeOf(const Range& range, const ReplySize& before, Work& work) const;
+  Task<std::uint64_t> SelectedSizeOf(const Range& range, ReplySize& before, Work& work) const;
 
   // In all of these `result` may be null: what there was before costs time.
   Task<> ExecuteBranch(const TransactionView& transaction, Execution& execution,

@@ -29,6 +29,7 @@ void ValueCache::Restore(const Version& version, Bytes value) {
 void ValueCache::Remove(Version* version) {
   if (CachedValue* const cached = version->cached()) {
     bytes_ -= cached->is_stored ? cached->value.size() : 0;
+    emptied_ += cached->is_stored ? 1 : 0;
     cached->owner = nullptr;
     cached->value = {};
   } else if (!version->has_value()) {
@@ -79,12 +80,17 @@ void ValueCache::Trim(std::uint64_t bytes_max) {
     }
     unstored_.pop_front();
   }
-  while (bytes_ > bytes_max || (!stored_.empty() && stored_.front().owner == nullptr)) {
+  // The slots of erased values leave only at the front. Once they are most, the values before them move to the back.
+  for (std::size_t moves = 0; bytes_ > bytes_max ||
+                              (!stored_.empty() && stored_.front().owner == nullptr) ||
+                              (2 * emptied_ > stored_.size() && moves++ < 256);) {
+    const bool fits = bytes_ <= bytes_max;
     CachedValue first = std::move(stored_.front());
     stored_.pop_front();
     bytes_ -= kOverheadBytes + first.value.size();
-    if (first.owner == nullptr) continue;
-    if (std::exchange(first.was_read, false) && first.owner->newer == nullptr) {
+    if (first.owner == nullptr) {
+      --emptied_;
+    } else if (fits || (std::exchange(first.was_read, false) && first.owner->newer == nullptr)) {
       AddStored(std::move(first));
     } else {
       first.owner->SetAbsent(first.size);

@@ -52,6 +52,9 @@ class ValueCache {
   std::uint64_t bytes() const { return bytes_; }
   // Whether the value of every version is in memory.
   bool has_all() const { return absent_ == 0; }
+  // For recounts.
+  std::uint64_t absent() const { return absent_; }
+  const std::deque<CachedValue>& stored() const { return stored_; }
 
  private:
   void AddStored(CachedValue value);
@@ -64,6 +67,7 @@ class ValueCache {
   std::deque<std::pair<std::uint64_t, Bytes>> decompressed_;
   std::uint64_t decompressed_bytes_ = 0;
   std::uint64_t stored_id_ = 0;
+  std::size_t emptied_ = 0;   // elements of stored_ without an owner
   std::uint64_t bytes_ = 0;   // of stored_
   std::uint64_t absent_ = 0;  // the number of values that are only on disk
 };

@@ -21,6 +21,9 @@ void Work::FetchValue(const Version& version, Bytes* to) {
 }
 
 void Work::Fill(const Version& version, KeyValue* to, bool with_value) {
+  const std::uint64_t bytes = version.key->key().size() + (with_value ? version.value_size() : 0);
+  if (!MayAddToResult(bytes, 1)) return;
+  result_bytes_left_ -= bytes + kResultKeyValueBytes;
   *to = version.ToKeyValue(/*with_value=*/false);
   if (with_value) FetchValue(version, &to->value);
 }

@@ -25,6 +25,11 @@ class Version;
 
 inline constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
+// The memory of a KeyValue beyond its bytes.
+inline constexpr std::uint64_t kKeyValueMemoryBytes = 200;
+// What a session counts for it. This is part of the command format.
+inline constexpr std::uint64_t kResultKeyValueBytes = 96;
+
 // An amount of work. A unit is about the time that it takes to visit one key.
 struct Effort {
   std::uint64_t items = 0;  // keys, changes, entries and reads: a task can pause after each
@@ -99,12 +104,23 @@ class Work {
     return {this, memory_bytes() >= limits_.large_bytes ? State::kReserving : State::kRunning};
   }
 
+  // Limits the keys and values of a result, counted as a session counts them. Beyond the limit, Fill() does nothing, and
+  // the result must be discarded.
+  void SetResultBytesMax(std::uint64_t bytes) { result_bytes_left_ = bytes; }
+  // Returns whether the result can take this much more. If not, it is incomplete.
+  bool MayAddToResult(std::uint64_t bytes, std::uint64_t key_values) {
+    is_result_complete_ =
+        is_result_complete_ && bytes + key_values * kResultKeyValueBytes <= result_bytes_left_;
+    return is_result_complete_;
+  }
+  bool is_result_complete() const { return is_result_complete_; }
+
   // ---- For its owner
 
   State state() const { return state_; }
   std::uint64_t bytes() const { return bytes_; }
   // bytes(), plus the overhead of each KeyValue: the object, its two allocations and its entry in missing_.
-  std::uint64_t memory_bytes() const { return bytes_ + key_values_ * 200; }
+  std::uint64_t memory_bytes() const { return bytes_ + key_values_ * kKeyValueMemoryBytes; }
   // Returns the work done since the last call.
   Effort TakeEffort() { return std::exchange(effort_, {}); }
   // Runs the task until TakeEffort() would return `slice` units. REQUIRES: it has paused; !is_loading().
@@ -131,6 +147,8 @@ class Work {
   Effort effort_;
   std::uint64_t bytes_ = 0;
   std::uint64_t key_values_ = 0;
+  std::uint64_t result_bytes_left_ = kUnlimited;
+  bool is_result_complete_ = true;
   State state_ = State::kRunning;
   std::coroutine_handle<> paused_;
 

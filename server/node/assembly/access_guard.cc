@@ -120,10 +120,9 @@ void AccessGuard::Authorize(Access access, kv::Credentials credentials, Instant 
                     .auth = kv::AuthQuery{access == Access::kRoot ? Kind::kRequireRoot
                                                                   : Kind::kRequireUser}},
        .deadline = std::min(deadline, node_.Now() + node_.thresholds.request_timeout),
-       .done =
-           [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
-             run_([next, reply = std::move(reply)] { next(reply); });
-           },
+       .done = [this, next = std::move(next)](
+                   ReplyResult reply,
+                   const MemoryHold&) { run_([next, reply = std::move(reply)] { next(reply); }); },
        .waits_for_leader = true,
        .credentials = std::move(credentials)});
 }

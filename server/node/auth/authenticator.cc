@@ -47,7 +47,7 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
     // If the renewal fails, the token may expire early, and its client logs in again.
     node_.dispatcher->Submit({.body = kv::RenewToken{},
                               .deadline = now + node_.thresholds.request_timeout,
-                              .done = [](const ReplyResult&, const ResponseBudget::Hold&) {},
+                              .done = [](const ReplyResult&, const MemoryHold&) {},
                               .forwards = true,
                               .waits_for_leader = true,
                               .credentials = cached.credentials,

@@ -53,7 +53,8 @@ absl::Status StopIfCorrupt(const ServiceContext& node, absl::Status status) {
 absl::StatusOr<NodeSnapshot> NodeSnapshot::Open(const ServiceContext& node,
                                                 std::function<absl::Status()> check_canceled) {
   LOCKSTEP_RETURN_IF_ERROR(Checkpoint(node, check_canceled));
-  auto state = storage::StateReader::Open(StatePath(node), node.files->vfs());
+  auto state =
+      storage::StateReader::Open(StatePath(node), node.files->vfs(), node.pin_value_files());
   LOCKSTEP_RETURN_IF_ERROR(StopIfCorrupt(node, state.status()));
   return NodeSnapshot(node, std::move(check_canceled), *std::move(state));
 }

@@ -61,39 +61,54 @@ raft::Membership Settings::initial_membership() const {
   return membership;
 }
 
-void ApplyMemoryCeiling(Settings* settings) {
+std::map<std::string, std::uint64_t> ApplyMemoryCeiling(Settings* settings) {
   const std::uint64_t ceiling = settings->memory_bytes_max;
   ReplicaConfig& core = settings->core;
-  const auto share = [&](const char* name, std::uint64_t divisor, std::uint64_t* bound) {
-    if (!settings->given.contains(name)) {
-      *bound = std::min(*bound, ceiling / divisor);
-    }
-  };
+  core.memory_bytes_max = ceiling;
   core.index_bytes_max = ceiling / 2;
-  share("cache-bytes", 16, &core.cache_bytes);
-  share("answers-bytes-max", 8, &settings->response_bytes_max);
-  share("snapshot-log-bytes-max", 8, &core.raft.snapshot_log_bytes_max);
-  core.raft.snapshot_log_growth_max = ceiling / 8;
-  share("entries-retained-bytes", 32, &core.raft.entries_retained_bytes);
-  share("queued-peer-bytes-max", 32, &settings->queued_peer_bytes_max);
-  share("uncommitted-bytes-max", 32, &core.raft.uncommitted_bytes_max);
-  if (!settings->given.contains("appends-in-flight-max")) {
-    // A follower that is catching up holds all appends in flight in addition to its backlog.
-    core.raft.appends_in_flight_max =
-        std::min(core.raft.appends_in_flight_max,
-                 std::max<std::uint64_t>(ceiling / 16 / core.raft.append_bytes_max, 4));
+  // The ledger bounds these two, so they may have any value.
+  if (!settings->given.contains("cache-bytes")) {
+    core.cache_bytes = std::min(core.cache_bytes, ceiling / 16);
   }
+  if (!settings->given.contains("answers-bytes-max")) {
+    settings->response_bytes_max = std::min(settings->response_bytes_max, ceiling / 4);
+  }
+
+  // Raft cannot wait for memory, so its buffers must fit into its account.
+  std::map<std::string, std::uint64_t> lowered;
+  const auto cap = [&](const char* name, std::uint64_t max, std::uint64_t* value) {
+    if (*value > max && settings->given.contains(name)) {
+      lowered[name] = max;
+    }
+    *value = std::min(*value, max);
+  };
+  cap("snapshot-log-bytes-max", ceiling / 16, &core.raft.snapshot_log_bytes_max);
+  core.raft.snapshot_log_growth_max = 0;
+  const std::uint64_t retained_bytes = core.raft.entries_retained_bytes;
+  cap("entries-retained-bytes", ceiling / 32, &core.raft.entries_retained_bytes);
+  if (lowered.erase("entries-retained-bytes") != 0) {
+    core.raft.spill_bytes_max = retained_bytes;  // the disk keeps the rest
+  } else if (settings->given.contains("entries-retained") ||
+             settings->given.contains("entries-retained-bytes")) {
+    core.raft.spill_bytes_max = 0;  // the operator has decided what an absent member may miss
+  }
+  cap("queued-peer-bytes-max", ceiling / 32, &settings->queued_peer_bytes_max);
+  cap("uncommitted-bytes-max", ceiling / 32, &core.raft.uncommitted_bytes_max);
+  // A follower that is catching up holds all appends in flight in addition to its backlog.
+  cap("appends-in-flight-max",
+      std::max<std::uint64_t>(ceiling / 16 / core.raft.append_bytes_max, 4),
+      &core.raft.appends_in_flight_max);
   // A follower's backlog reaches eight times this.
-  share("checkpoint-bytes", 256, &core.checkpoint_bytes);
+  cap("checkpoint-bytes", ceiling / (settings->given.contains("checkpoint-bytes") ? 128 : 256),
+      &core.checkpoint_bytes);
   settings->queued_request_bytes_max = std::min(settings->queued_request_bytes_max, ceiling / 32);
 
   // With small checkpoints, writes would otherwise wait for each one.
   constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
-  core.backlog_bytes_max = std::max(4 * core.checkpoint_bytes, kBacklogBytesMin);
+  core.backlog_bytes_max =
+      std::max(4 * core.checkpoint_bytes, std::min(kBacklogBytesMin, ceiling / 16));
   core.large_reads_bytes_max = settings->response_bytes_max / 2;
   core.exclusive_read_bytes = ceiling / 8;
-  constexpr std::uint64_t kProgramBytes = 48 << 20;  // its code, stacks and SQLite's caches
-  core.read_and_index_bytes_max = std::max(ceiling / 4 * 3, kProgramBytes + 1) - kProgramBytes;
   // gRPC limits a message to 2 GiB, including its framing.
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
   core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);
@@ -101,6 +116,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   core.watch_limits.large_bytes_max = std::min(core.watch_limits.large_bytes_max, ceiling / 8);
   constexpr std::uint64_t kWatchBytes = 1024;
   core.watch_limits.watches_max = ceiling / 8 / kWatchBytes;
+  return lowered;
 }
 
 }  // namespace lockstep::server

@@ -106,7 +106,8 @@ struct Settings {
                                  .id = {},
                                  .incarnation = {},
                                  .fast_failover = true,
-                                 .early_election = true},
+                                 .early_election = true,
+                                 .spills_log = true},
                         .disk_reserve_bytes = 128 << 20};
 
   // Paths of PEM files; all empty for plaintext connections.
@@ -196,7 +197,8 @@ ClusterId ClusterIdFromName(std::string_view name);
 //
 // Lowers each limit to its share of Settings::memory_bytes_max, except those that the operator has set.
 // REQUIRES: memory_bytes_max is not 0.
-void ApplyMemoryCeiling(Settings* settings);
+// Returns the given settings that had to be lowered, with their new values.
+std::map<std::string, std::uint64_t> ApplyMemoryCeiling(Settings* settings);
 
 }  // namespace lockstep::server
 

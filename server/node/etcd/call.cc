@@ -7,6 +7,7 @@
 
 #include "core/kv/codec.h"
 #include "server/node/etcd/errors.h"
+#include "server/node/etcd/kv_codec.h"
 
 namespace lockstep::server::etcd {
 
@@ -60,12 +61,16 @@ absl::Status Submit(CallPtr& call, RequestBody&& body, Responder responder) {
   if (Read* const read = std::get_if<Read>(&body)) {
     read->is_buffered = !call->has_flow_control;
   }
+  const auto* const write = std::get_if<kv::Transact>(&body);
+  const bool is_buffered =
+      !call->has_flow_control || (write != nullptr && !IsEncodedInPieces(write->transaction));
   SubmitCall(call,
              {.body = std::move(body),
               .deadline = call->deadline,
               .forwards = true,
               .waits_for_leader = call->metadata.waits_for_leader(),
-              .stuck_timeout = call->node.thresholds.request_timeout},
+              .stuck_timeout = call->node.thresholds.request_timeout,
+              .is_buffered = is_buffered},
              std::move(responder));
   return absl::OkStatus();
 }

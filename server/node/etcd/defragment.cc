@@ -18,11 +18,10 @@ class DefragmentCall : public std::enable_shared_from_this<DefragmentCall> {
 
   void CatchUp() {
     call_->node.log->Write(LogLevel::kInfo, "defragmenting", {});
-    dispatcher_.Submit(
-        Read{.keys = {"k"}}, kv::Credentials::Member(), call_->ReplyDeadline(),
-        [self = shared_from_this()](const ReplyResult& reply, const ResponseBudget::Hold&) {
-          self->AwaitSweep(reply);
-        });
+    dispatcher_.Submit(Read{.keys = {"k"}}, kv::Credentials::Member(), call_->ReplyDeadline(),
+                       [self = shared_from_this()](const ReplyResult& reply, const MemoryHold&) {
+                         self->AwaitSweep(reply);
+                       });
   }
 
  private:

@@ -402,6 +402,15 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
   return tail;
 }
 
+bool IsEncodedInPieces(const kv::Transaction& transaction) {
+  const auto is_whole = [](const kv::Operation& operation) {
+    const auto* const put = std::get_if<kv::Put>(&operation);
+    return put != nullptr ? !put->without_previous : std::holds_alternative<kv::Nested>(operation);
+  };
+  return std::ranges::none_of(transaction.then, is_whole) &&
+         std::ranges::none_of(transaction.otherwise, is_whole);
+}
+
 void Encode(const kv::PutResult& result, pb::PutResponse* out) {
   if (result.previous) {
     Encode(*result.previous, out->mutable_prev_kv());

@@ -72,6 +72,8 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
                                                  std::size_t piece_bytes,
                                                  const PrevKvFilter& filter, pb::TxnResponse* out);
+// Whether that leaves all values of the transaction's result to the tail.
+bool IsEncodedInPieces(const kv::Transaction& transaction);
 
 }  // namespace lockstep::server::etcd
 

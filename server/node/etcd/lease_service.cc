@@ -131,8 +131,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     const auto trace =
         std::make_shared<RequestTrace>(&service_.node_, peer_, service_.node_.Now(), 0);
     trace->kind = RequestKind::kLease;
-    const auto on_reply = [service = &service_, stream = id_, sequence, trace](
-                              ReplyResult reply, const ResponseBudget::Hold&) {
+    const auto on_reply = [service = &service_, stream = id_, sequence, trace](ReplyResult reply,
+                                                                               const MemoryHold&) {
       service->run_([service, stream, sequence, reply = std::move(reply)] {
         if (KeepAlive* const open = service->streams_.Find(stream)) {
           open->OnReply(sequence, reply);

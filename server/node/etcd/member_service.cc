@@ -112,7 +112,7 @@ absl::Status ServeMemberList(CallPtr& call) {
       {.body = Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
        .deadline = waiting->ReplyDeadline(),
        .done =
-           [waiting, respond](const ReplyResult& reply, const ResponseBudget::Hold&) {
+           [waiting, respond](const ReplyResult& reply, const MemoryHold&) {
              CallPtr served(waiting);
              if (const std::optional<absl::Status> error = ErrorOf(reply)) {
                ReturnCall(served, [error](UnaryCall& done) { done.Fail(*error); });

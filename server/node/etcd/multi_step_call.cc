@@ -21,13 +21,13 @@ void MultiStepCalls::Deliver(std::vector<WatchResponse> responses) {
 
 void MultiStepCalls::SubmitDetached(RequestBody body) {
   Submit(std::move(body), kv::Credentials::Member(), /*client=*/1,
-         [](const ReplyResult&, const ResponseBudget::Hold&) {});
+         [](const ReplyResult&, const MemoryHold&) {});
 }
 
 void MultiStepCalls::SubmitDetachedAs(kv::Credentials credentials, RequestBody body,
                                       ReplyHandler next) {
   Submit(std::move(body), std::move(credentials), /*client=*/1,
-         [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
+         [this, next = std::move(next)](ReplyResult reply, const MemoryHold&) {
            run_([next, reply = std::move(reply)] { next(reply); });
          });
 }
@@ -85,6 +85,7 @@ void MultiStepCall::OnHalfClosed() {
 }
 
 void MultiStepCall::OnWritable() {
+  unread_ = {};
   if (const std::uint64_t consumed = std::exchange(unacknowledged_bytes_, 0); consumed > 0) {
     node().dispatcher->WatchTaken(id_, consumed);
   }
@@ -99,9 +100,9 @@ Task<> MultiStepCall::AwaitWritable() {
 }
 
 Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandler* if_ended) {
-  const std::function<void(ReplyResult&)> on_reply =
-      [calls = &calls_, id = id_,
-       orphaned = if_ended == nullptr ? nullptr : *if_ended](ReplyResult& reply) {
+  const std::function<void(ReplyResult&, MemoryHold&)> on_reply =
+      [calls = &calls_, id = id_, orphaned = if_ended == nullptr ? nullptr : *if_ended](
+          ReplyResult& reply, MemoryHold& hold) {
         if (const auto* const unserved = std::get_if<Unserved>(&reply);
             unserved != nullptr && *unserved == Unserved::kResponseDropped) {
           // One executed step is no success of the call.
@@ -111,10 +112,15 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
         if (call != nullptr && !call->has_ended_) {
           call->reply_ = &reply;
           call->Resume(call->awaits_reply_);
+          if (MultiStepCall* const open = calls->open_.Find(id.value);
+              open != nullptr && !open->IsWritable() && !open->awaits_reply_) {
+            open->unread_ = std::move(hold);
+          }
         } else if (orphaned != nullptr) {
           orphaned(reply);
         }
       };
+  unread_ = {};  // the call must not wait for itself
   if (trace_ == nullptr) {
     trace_ = std::make_shared<RequestTrace>(&node(), std::make_shared<std::string>(client_.peer()),
                                             node().Now(), std::exchange(untraced_bytes_, 0));
@@ -123,11 +129,11 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
   trace_->Spend(RequestPhase::kSend, node().Now());
   calls_.Submit(
       std::move(body), RefreshCredentials(), ClientIdOf(client_.peer()),
-      [calls = &calls_, on_reply, trace = trace_](ReplyResult reply, ResponseBudget::Hold hold) {
+      [calls = &calls_, on_reply, trace = trace_](ReplyResult reply, MemoryHold hold) {
         // std::function requires copyable captures.
         calls->run_([on_reply, reply = std::move(reply),
-                     held = std::make_shared<ResponseBudget::Hold>(std::move(hold))]() mutable {
-          on_reply(reply);
+                     held = std::make_shared<MemoryHold>(std::move(hold))]() mutable {
+          on_reply(reply, *held);
         });
       },
       trace_.get());

@@ -67,6 +67,7 @@ class MultiStepCall final : public rpc::Exchange {
   void OnMessage(std::string message) override;
   void OnHalfClosed() override;
   void OnWritable() override;
+  bool blocks_others() const override { return unread_.is_contended(); }
 
   rpc::Client& client() const { return client_; }
   MultiStepCalls& calls() const { return calls_; }
@@ -144,6 +145,7 @@ class MultiStepCall final : public rpc::Exchange {
   std::coroutine_handle<> awaits_writable_;
   // These pass a result to the handler during Resume().
   ReplyResult* reply_ = nullptr;
+  MemoryHold unread_;  // of the last reply, while the port holds what was made of it
   const WatchEvents* events_ = nullptr;
 };
 

@@ -201,14 +201,17 @@ class WatchService::Stream final : public rpc::Exchange {
     return pending_creates_.size() < kPendingCreatesMax / 2;
   }
   bool blocks_others() const override {
-    return holds_large_response_ && service_.context_.dispatcher->has_starved_watch();
+    const Dispatcher& dispatcher = *service_.context_.dispatcher;
+    const MemoryLedger& memory = dispatcher.memory();
+    return holds_large_response_ ? dispatcher.has_starved_watch() || memory.is_short()
+                                 : memory.is_short() && memory.IsBorrowing(MemoryAccount::kEvents);
   }
 
   void OnResponse(const WatchResponse& response, EventCache* cache) {
     std::visit([&](const auto& body) { Send(body, cache); }, response.said);
     unacknowledged_bytes_ += response.bytes;
     holds_large_response_ = holds_large_response_ || response.is_large;
-    if (client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes) {
+    if (!client_.AwaitDelivery()) {
       OnWritable();
     }
   }

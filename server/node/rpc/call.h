@@ -251,6 +251,9 @@ class Client {
   // Returns the bytes that the client has not read. Above kWritableBelowBytes, the sender should pause until
   // Exchange::OnWritable().
   virtual std::size_t waiting_bytes() const = 0;
+  // Returns false if the port has released the memory of all messages. Otherwise, Exchange::OnWritable() follows when it
+  // has. By default, kWritableBelowBytes count as nothing.
+  virtual bool AwaitDelivery() { return waiting_bytes() > kWritableBelowBytes; }
   static constexpr std::size_t kWritableBelowBytes = 256 << 10;
 
   // Returns the current credentials. Services call it for each request, which keeps the token alive.

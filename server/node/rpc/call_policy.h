@@ -36,7 +36,7 @@ struct ReadTimeouts {
   std::optional<absl::StatusCode> Check(const UnreadCall& call) const;
 
   Duration blocking_response = Seconds(3);
-  Duration blocking_stream = Seconds(10);
+  Duration blocking_stream = Seconds(10);  // also for the response to a write
   Duration over_budget = Seconds(60);
 };
 

@@ -55,14 +55,15 @@ std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
 }
 
 ReplyCallback SetterOf(const Promise<ReplyResult>& result) {
-  return [result](ReplyResult reply, const ResponseBudget::Hold&) { result.Set(std::move(reply)); };
+  return [result](ReplyResult reply, const MemoryHold&) { result.Set(std::move(reply)); };
 }
 
 }  // namespace
 
-Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environment)
-    : limits_(limits), environment_(*environment) {
-  scheduler_ = std::make_unique<RequestScheduler>(limits, &other_responses_);
+Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environment,
+                       MemoryLedger* memory)
+    : limits_(limits), environment_(*environment), memory_(*memory) {
+  scheduler_ = std::make_unique<RequestScheduler>(limits, memory, &other_responses_);
 }
 
 Dispatcher::~Dispatcher() = default;
@@ -248,6 +249,7 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
   }
   constexpr Duration kInterval = Milliseconds(50);
   next_cancellation_ = now + kInterval;
+  scheduler_->RemoveIdleLanes(now);
   const bool has_leader = replica.node().leader() != NodeId();
   for (const ClientRequest& request : scheduler_->TakeWaitingIf([&](const ClientRequest& each) {
          const auto* const read = std::get_if<Read>(&each.body);
@@ -288,7 +290,10 @@ void Dispatcher::Publish(const Replica& replica) {
   }
   revision_ = replica.machine().revision().value;
   auth_is_enabled_ = replica.may_require_auth();
-  large_reads_.SetContended(replica.has_starved_read());
+  const bool is_short =
+      memory_.is_short() || memory_.Available(MemoryAccount::kSmallResponses) < kLargeResponseBytes;
+  large_reads_.SetContended(is_short || replica.has_starved_read());
+  other_responses_.SetContended(is_short && memory_.IsBorrowing(MemoryAccount::kSmallResponses));
   has_starved_watch_ = replica.has_starved_watch();
   has_queue_ = scheduler_->has_waiting();
 }
@@ -332,7 +337,7 @@ void Dispatcher::Respond(Reply reply, Instant now) {
   // A counted reply is a large read. It counts against the replica's memory budget, not the scheduler's.
   auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes, now);
   if (reply.is_counted) {
-    hold = large_reads_.Charge(bytes);
+    hold = MemoryHold(large_reads_, bytes);
     unread_large_reads_.emplace_back(reply.id, hold->Observe());
   }
   if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {

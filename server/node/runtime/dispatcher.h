@@ -21,18 +21,21 @@
 
 #include "absl/status/status.h"
 #include "core/kv/command/compressed_value.h"
+#include "core/memory/ledger.h"
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
 #include "server/node/runtime/activity_table.h"
 #include "server/node/runtime/defragmenter.h"
-#include "server/node/runtime/response_budget.h"
 #include "server/node/runtime/sync_times.h"
 #include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 
 using RequestBody = decltype(Request::body);
+
+// Responses of at least this size are slow to encode. Smaller ones should not wait for them.
+inline constexpr std::uint64_t kLargeResponseBytes = 64 << 10;
 
 // The reason why a request got no reply from the replica.
 enum class Unserved : std::uint8_t {
@@ -45,7 +48,7 @@ using ReplyResult = std::variant<kv::CommandResult, ReadResult, Refusal, Members
                                  LeadershipTransferred, Unserved>;
 // Receives a reply on the core thread, or on the caller's if the request is not admitted. It must leave slow work, such
 // as encoding, to another thread. The reply counts against the response budget until the Hold is destroyed.
-using ReplyCallback = std::function<void(ReplyResult, ResponseBudget::Hold)>;
+using ReplyCallback = std::function<void(ReplyResult, MemoryHold)>;
 // Receives the replica's status, or null if the core thread has stopped.
 using StatusCallback = std::function<void(const Status*)>;
 
@@ -63,13 +66,13 @@ struct AdmissionLimits {
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t queued_peer_bytes_max = 256 << 20;  // queued Raft messages; more are dropped
   // Key and value bytes in responses that clients have not read. Half is for large reads, which wait in the replica
-  // (core/replica/read_budget.h). All other requests wait for the other half (request_scheduler.h).
+  // (core/memory/queue.h). All other requests wait for the other half (request_scheduler.h).
   std::uint64_t response_bytes_max = 256 << 20;
   // Key and value bytes in queued requests. An empty queue admits a request of any size.
   std::uint64_t queued_request_bytes_max = 64 << 20;
   // A read in flight reserves its expected size from response_bytes_max, but at most this much: the replica budgets
   // larger responses itself.
-  std::uint64_t large_response_bytes = ResponseBudget::kLarge;
+  std::uint64_t large_response_bytes = kLargeResponseBytes;
   // The replica's limits. Requests wait here, so that the replica need not refuse them.
   std::uint64_t pending_requests_max = Limits().pending_requests_max;
   std::uint64_t uncommitted_bytes_max = raft::Config().uncommitted_bytes_max;
@@ -113,6 +116,7 @@ class Dispatcher {
     // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
     // stuck while it is queued on a member without a leader, or while it may be waiting for other members or a disk.
     Duration stuck_timeout = {};
+    bool is_buffered = true;  // see Request::is_buffered
     RequestRecord* trace =
         nullptr;             // gets the user and the phases; must live until `done` is called
     Instant arrived = {};    // if set, a request that completes soon after gets no phases
@@ -180,6 +184,7 @@ class Dispatcher {
   // Reports the free disk space to the replica, which also learns it with each write.
   virtual void PollDiskSpace() = 0;
 
+  MemoryLedger& memory() const { return memory_; }
   AdmissionCounts admission() const;
   // Whether unread responses exceed their limit, or leave too little of it for the requests that wait.
   bool lacks_response_memory() const {
@@ -234,8 +239,8 @@ class Dispatcher {
                                WatchBytesConsumed, EndedWatch, Corruption, DefragmentQuery>;
 
  protected:
-  // `environment` must outlive this.
-  Dispatcher(const AdmissionLimits& limits, net::Environment* environment);
+  // `environment` must outlive this, and `memory` all calls.
+  Dispatcher(const AdmissionLimits& limits, net::Environment* environment, MemoryLedger* memory);
 
   // These queue their argument for the core thread, or pass it to Reject() if that thread has stopped.
   virtual void Enqueue(std::vector<ClientRequest> requests, Execution execution) = 0;
@@ -308,6 +313,7 @@ class Dispatcher {
 
   const AdmissionLimits limits_;
   net::Environment& environment_;
+  MemoryLedger& memory_;
   SyncTimes log_syncs_{environment_};
   ActivityTable activity_{environment_};
 
@@ -337,8 +343,8 @@ class Dispatcher {
   std::atomic<std::uint64_t> refused_ = 0;
   std::atomic<std::uint64_t> responses_refused_ = 0;
   std::atomic<bool> has_queue_ = false;  // requests wait in the scheduler
-  ResponseBudget large_reads_;
-  ResponseBudget other_responses_;
+  MemoryMeter large_reads_;              // the replica has reserved these
+  MemoryMeter other_responses_{&memory_.meter(MemoryAccount::kSmallResponses)};
 };
 
 // Returns an ID for the connection from `peer`. It is always odd: the scheduler uses the lowest bit to mark reads.

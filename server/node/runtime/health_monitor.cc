@@ -49,7 +49,10 @@ HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callback
 
 void HealthMonitor::CheckLinks() {
   const auto now = node_.Now();
-  for (const PeerLinkStats& link : node_.links()) {
+  const std::vector<PeerLinkStats> links = node_.links();
+  std::erase_if(links_,
+                [&links](const auto& each) { return FindLink(links, each.first) == nullptr; });
+  for (const PeerLinkStats& link : links) {
     const Field peer("peer", link.peer);
     Link& known = links_.try_emplace(link.peer, Link{.since = now}).first->second;
     if (link.connected != known.connected) {

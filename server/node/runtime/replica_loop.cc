@@ -24,7 +24,7 @@ constexpr std::size_t kInputsPerBatch = 512;
 
 ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
                          net::Environment* environment, Duration poll_interval)
-    : Dispatcher(limits, environment),
+    : Dispatcher(limits, environment, &replica.memory()),
       poll_interval_(poll_interval),
       replica_(std::move(replica)) {}
 
@@ -149,9 +149,9 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
               defragmenter().EndStep(*step, now);
               return;
             }
-            // Reading a snapshot chunk and scrubbing state.db do not count as writes.
-            const bool is_write_result = !std::holds_alternative<storage::PartRead>(result) &&
-                                         !std::holds_alternative<storage::Maintained>(result);
+            const bool is_write_result = std::holds_alternative<CheckpointId>(result) ||
+                                         std::holds_alternative<storage::PartStored>(result) ||
+                                         std::holds_alternative<std::monostate>(result);
             state_writes_in_flight_ -= is_write_result ? 1 : 0;
             storage::Report(std::move(result), replica_, now);
           },

@@ -9,38 +9,15 @@
 namespace lockstep::server {
 namespace {
 
-// An upper bound on the contents of a transaction's response.
-enum class ResponseSize : std::uint8_t { kNothing, kFewValues, kRange };
-
-ResponseSize ResponseSizeOf(const kv::Transaction& transaction);
-
-ResponseSize ResponseSizeOf(const kv::Operation& operation) {
-  constexpr std::uint64_t kFewKeys = 8;
-  if (const auto* put = std::get_if<kv::Put>(&operation)) {
-    return put->without_previous ? ResponseSize::kNothing : ResponseSize::kFewValues;
-  }
-  if (const auto* range = std::get_if<kv::Range>(&operation)) {
-    const bool is_short = range->keys.end.empty() || range->count_only ||
-                          (range->limit != 0 && range->limit <= kFewKeys);
-    return is_short ? ResponseSize::kFewValues : ResponseSize::kRange;
-  }
-  if (const auto* removal = std::get_if<kv::DeleteRange>(&operation)) {
-    return removal->without_previous   ? ResponseSize::kNothing
-           : removal->keys.end.empty() ? ResponseSize::kFewValues
-                                       : ResponseSize::kRange;
-  }
-  const auto* nested = std::get_if<kv::Nested>(&operation);
-  return nested == nullptr ? ResponseSize::kFewValues : ResponseSizeOf(nested->transaction.front());
-}
-
-ResponseSize ResponseSizeOf(const kv::Transaction& transaction) {
-  ResponseSize most = ResponseSize::kNothing;
-  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
-    for (const kv::Operation& operation : *branch) {
-      most = std::max(most, ResponseSizeOf(operation));
-    }
-  }
-  return most;
+bool ReturnsValues(const kv::Transaction& transaction) {
+  const auto returns_values = [](const kv::Operation& operation) {
+    const auto* const put = std::get_if<kv::Put>(&operation);
+    const auto* const removal = std::get_if<kv::DeleteRange>(&operation);
+    return put != nullptr ? !put->without_previous
+                          : removal == nullptr || !removal->without_previous;
+  };
+  return std::ranges::any_of(transaction.then, returns_values) ||
+         std::ranges::any_of(transaction.otherwise, returns_values);
 }
 
 // Administrative requests are rare, and may be needed to end an overload.
@@ -57,26 +34,31 @@ void RequestScheduler::SetMembers(std::size_t members) {
 
 RequestScheduler::Lane& RequestScheduler::LaneOf(const ClientRequest& request) {
   const std::uint64_t key = request.client ^ (std::holds_alternative<Read>(request.body) ? 1 : 0);
-  if (const auto found = lanes_.find(key); found != lanes_.end()) {
-    return found->second;
+  Lane& lane = lanes_.try_emplace(key, &responses_).first->second;
+  lane.was_used = true;
+  return lane;
+}
+
+void RequestScheduler::RemoveIdleLanes(Instant now) {
+  if (now < next_cleanup_) {
+    return;
   }
-  constexpr std::size_t kIdleLanes = 256;
-  if (lanes_.size() >= 2 * lanes_kept_ + kIdleLanes) {
-    std::erase_if(lanes_, [](const auto& each) {
-      const Lane& lane = each.second;
-      return lane.waiting.empty() && lane.in_flight == 0 && lane.used_bytes() == 0;
-    });
-    lanes_kept_ = lanes_.size();
+  next_cleanup_ = now + Seconds(2);
+  for (auto each = lanes_.begin(); each != lanes_.end();) {
+    Lane& lane = each->second;
+    const bool is_idle = !std::exchange(lane.was_used, false) && lane.waiting.empty() &&
+                         lane.in_flight == 0 && lane.used_bytes() == 0;
+    each = is_idle ? lanes_.erase(each) : std::next(each);
   }
-  return lanes_.try_emplace(key, &responses_).first->second;
 }
 
 RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
                                                 const Lane& lane) const {
+  // A large response waits in the replica, and a few of them must not fill their lane.
+  const std::uint64_t response_bytes =
+      std::min({lane.expected_bytes, limits_.large_response_bytes, lane_bytes_max() / 8 + 1});
   if (std::holds_alternative<Read>(request.body)) {
-    // A large read waits in the replica, and a few of them must not fill their lane.
-    return {.response_bytes = std::min(
-                {lane.expected_bytes, limits_.large_response_bytes, lane_bytes_max() / 8 + 1})};
+    return {.response_bytes = response_bytes};
   }
   if (IsAdministrative(request.body)) {
     return {};
@@ -84,13 +66,8 @@ RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
   // With an allowance for the command's encoding and credentials.
   Cost cost{.log_bytes = request.bytes + request.bytes / 16 + 256};
   const auto* transact = std::get_if<kv::Transact>(&request.body);
-  const ResponseSize size = transact == nullptr    ? ResponseSize::kNothing
-                            : transact->invocation ? ResponseSize::kFewValues
-                                                   : ResponseSizeOf(transact->transaction);
-  if (size == ResponseSize::kRange) {
-    cost.response_bytes = lane_bytes_max() / 2 + 1;  // one at a time
-  } else if (size == ResponseSize::kFewValues) {
-    cost.response_bytes = std::min(lane.expected_bytes, lane_bytes_max());
+  if (transact != nullptr && (transact->invocation || ReturnsValues(transact->transaction))) {
+    cost.response_bytes = response_bytes;
   }
   return cost;
 }
@@ -99,11 +76,18 @@ bool RequestScheduler::FitsLane(const Cost& cost, const Lane& lane) const {
   if (4 * lane.in_flight >= limits_.pending_requests_max) {
     return false;
   }
+  if (cost.response_bytes == 0) {
+    return true;
+  }
   const std::uint64_t used = lane.used_bytes();
-  const std::uint64_t used_by_all = responses_.charged_bytes() + total_.response_bytes;
-  return used == 0 || cost.response_bytes == 0 ||
-         (used + cost.response_bytes <= lane_bytes_max() &&
-          used_by_all + cost.response_bytes <= limits_.response_bytes_max / 2);
+  const std::uint64_t reserved = total_.response_bytes + cost.response_bytes;
+  // Busy lanes leave half of the memory to those that have nothing.
+  const std::uint64_t available = ledger_.Available(MemoryAccount::kSmallResponses);
+  const std::uint64_t charged = responses_.charged_bytes();
+  return used == 0 ? reserved <= available
+                   : used + cost.response_bytes <= lane_bytes_max() &&
+                         charged + reserved <=
+                             std::min(limits_.response_bytes_max, charged + available) / 2;
 }
 
 bool RequestScheduler::FitsLog(const Cost& cost) const {
@@ -140,9 +124,15 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
                now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
                now, request.trace, request.arrived});
-  return {last_id_,         request.deadline,         std::move(request.body),
-          request.forwards, request.waits_for_leader, std::move(request.credentials),
-          request.client};
+  return {last_id_,
+          request.deadline,
+          std::move(request.body),
+          request.forwards,
+          request.waits_for_leader,
+          std::move(request.credentials),
+          request.client,
+          {},
+          request.is_buffered};
 }
 
 void RequestScheduler::Enqueue(ClientRequest request) {
@@ -242,7 +232,11 @@ void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
   phases_sampled_at_ = now;
   replica.VisitPending([this, now](RequestId id, RequestPhase phase) {
     if (const auto found = in_flight_.find(id); found != in_flight_.end()) {
-      found->second.Spend(phase, now);
+      InFlight& request = found->second;
+      request.Spend(phase, now);
+      if (phase == RequestPhase::kQueue && !std::exchange(request.is_queued, true)) {
+        total_.response_bytes -= request.cost.response_bytes;
+      }
     }
   });
 }
@@ -258,9 +252,9 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   Lane& lane = *request.lane;
   --lane.in_flight;
   lane.reserved_bytes -= request.cost.response_bytes;
-  total_.response_bytes -= request.cost.response_bytes;
+  total_.response_bytes -= request.is_queued ? 0 : request.cost.response_bytes;
   total_.log_bytes -= request.cost.log_bytes;
-  Finished finished{.done = std::move(request.done), .hold = ResponseBudget::Hold()};
+  Finished finished{.done = std::move(request.done), .hold = MemoryHold()};
   if (request.cost.response_bytes != 0) {
     // The estimate decays slowly, and never reaches 0.
     lane.expected_bytes = std::max(bytes, lane.expected_bytes - lane.expected_bytes / 4);
@@ -269,10 +263,11 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
     return finished;
   }
   if (lane.responses.charged_bytes() > lane_bytes_max() &&
-      responses_.charged_bytes() > limits_.response_bytes_max) {
+      (responses_.charged_bytes() > limits_.response_bytes_max ||
+       ledger_.Available(MemoryAccount::kSmallResponses) == 0)) {
     finished.hold.reset();
   } else {
-    finished.hold = lane.responses.Charge(bytes);
+    finished.hold = MemoryHold(lane.responses, bytes);
   }
   return finished;
 }

@@ -2,8 +2,8 @@
 //
 // A client has two lanes, for reads and for commands, each served in order. A lane gets at most a quarter of the
 // requests in flight, and a quarter of the memory for responses. A response's size is unknown until the request is
-// executed, so a request reserves what its lane's recent responses took. A lane that uses no memory may always start
-// one request: clients that do not take their responses cannot stop others.
+// executed, so a request reserves what its lane's recent responses took. A lane that uses no memory may start
+// one request while the ledger has any: clients that do not take their responses cannot stop others.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_
@@ -17,9 +17,9 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
+#include "core/memory/ledger.h"
 #include "core/request.h"
 #include "server/node/runtime/dispatcher.h"
-#include "server/node/runtime/response_budget.h"
 
 namespace lockstep::server {
 
@@ -28,9 +28,10 @@ class RequestScheduler {
  public:
   using ClientRequest = Dispatcher::ClientRequest;
 
-  // Responses count in `responses`, which must outlive this.
-  RequestScheduler(const AdmissionLimits& limits, const ResponseBudget* responses)
-      : limits_(limits), responses_(*responses) {}
+  // Responses count in `responses`, a part of the ledger's kSmallResponses. Both must outlive this.
+  RequestScheduler(const AdmissionLimits& limits, const MemoryLedger* ledger,
+                   const MemoryMeter* responses)
+      : limits_(limits), ledger_(*ledger), responses_(*responses) {}
 
   // Sets the cluster size. Each member may fill an equal share of the leader's uncommitted bytes.
   void SetMembers(std::size_t members);
@@ -52,13 +53,17 @@ class RequestScheduler {
   std::vector<RequestId> FindCanceled(Instant now, std::optional<Duration> lost_after,
                                       absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
+  // Forgets the clients that have been idle for some seconds. Call it regularly.
+  void RemoveIdleLanes(Instant now);
+
   // Adds the time since the last sample to the current phase of each request in flight, if a sample is due.
+  // A request that waits in the replica, as for the memory of a large response, stops delaying other lanes.
   void SamplePhases(const Replica& replica, Instant now);
 
   struct Finished {
     ReplyCallback done;
     // Nullopt if the response must be dropped: the reservations were far too small, and memory is exhausted.
-    std::optional<ResponseBudget::Hold> hold;
+    std::optional<MemoryHold> hold;
   };
   // `bytes` is the response's size, or 0 if a read reached large_read_bytes, so the replica charged its own budget.
   Finished Finish(RequestId id, std::uint64_t bytes, Instant now = {});
@@ -70,14 +75,15 @@ class RequestScheduler {
 
  private:
   struct Lane {
-    explicit Lane(const ResponseBudget* all) : responses(all) {}
+    explicit Lane(const MemoryMeter* all) : responses(all) {}
     std::uint64_t used_bytes() const { return responses.charged_bytes() + reserved_bytes; }
 
     std::list<ClientRequest> waiting;
     std::uint64_t in_flight = 0;
+    bool was_used = false;  // since the last cleanup
     std::uint64_t reserved_bytes = 0;
-    std::uint64_t expected_bytes = 1 << 20;  // per response; initially about the largest value
-    ResponseBudget responses;                // not yet read by the client
+    std::uint64_t expected_bytes = kLargeResponseBytes;  // per response
+    MemoryMeter responses;                               // not yet read by the client
   };
   struct Cost {
     std::uint64_t log_bytes = 0;
@@ -94,6 +100,7 @@ class RequestScheduler {
     Instant sampled_at;
     RequestRecord* trace = nullptr;
     Instant arrived = {};
+    bool is_queued = false;  // in the replica; its reservation no longer counts in total_
 
     void Spend(RequestPhase phase, Instant now) const {
       if (trace != nullptr) {
@@ -112,12 +119,13 @@ class RequestScheduler {
   std::uint64_t lane_bytes_max() const { return limits_.response_bytes_max / 8; }
 
   const AdmissionLimits limits_;
-  const ResponseBudget& responses_;
+  const MemoryLedger& ledger_;
+  const MemoryMeter& responses_;
   RequestId last_id_;
   std::uint64_t log_bytes_max_ = limits_.uncommitted_bytes_max;
 
   std::map<std::uint64_t, Lane> lanes_;
-  std::size_t lanes_kept_ = 0;                 // lanes_.size() after the last cleanup
+  Instant next_cleanup_;
   std::deque<Lane*> turns_;                    // the lanes with waiting requests
   Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one
   std::map<RequestId, InFlight> in_flight_;

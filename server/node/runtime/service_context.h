@@ -128,6 +128,8 @@ struct ServiceContext {
   EventLog* log = nullptr;
   // The state of each certificate file. Thread-safe; may be null.
   std::function<std::vector<v1::CertificateExpiry>()> certificates = nullptr;
+  // See StateStore::PinValueFiles().
+  std::function<std::shared_ptr<void>()> pin_value_files = nullptr;
 
   Instant Now() const { return environment->Now(); }
 

@@ -51,6 +51,9 @@ std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
     return net::EtcdError(net::ReasonOf(*refusal), refusal->text);
   }
   const kv::CommandError* const error = CommandErrorOf(reply);
+  if (HasError(reply, kv::CommandError::kReplyForgotten)) {
+    return net::EtcdError(Reason::kResponseDropped);
+  }
   return error == nullptr ? std::nullopt : std::optional(net::EtcdError(net::ReasonOf(*error)));
 }
 
@@ -146,7 +149,7 @@ void ReturnCall(CallPtr& call, Responder responder) {
 
 ReplyCallback ReturnWithReply(CallPtr& call, Responder responder) {
   call->responder = std::move(responder);
-  return [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold hold) {
+  return [waiting = call.release()](ReplyResult reply, MemoryHold hold) {
     waiting->reply = std::move(reply);
     waiting->hold = std::move(hold);
     rpc::Call::Return(CallPtr(waiting));

@@ -87,8 +87,11 @@ class UnaryCall final : public rpc::Call {
   }
 
   void Complete() override;
-  bool is_slow() const override { return is_slow_method || hold.bytes() >= ResponseBudget::kLarge; }
-  bool blocks_others() const override { return !is_slow_method && hold.is_contended(); }
+  bool is_slow() const override { return is_slow_method || hold.bytes() >= kLargeResponseBytes; }
+  bool blocks_others() const override {
+    return !is_slow_method && (is_read_ || hold.bytes() > rpc::kSmallResponseBytes) &&
+           hold.is_contended();
+  }
   bool is_over_budget() const override {
     return hold.bytes() > 0 && node.dispatcher->lacks_response_memory();
   }
@@ -103,7 +106,7 @@ class UnaryCall final : public rpc::Call {
   std::uint32_t received_bytes = 0;
   Responder responder;
   std::optional<ReplyResult> reply;
-  ResponseBudget::Hold hold;  // until the client has read the response
+  MemoryHold hold;  // until the client has read the response
   std::optional<RequestTrace> trace;
 
  private:

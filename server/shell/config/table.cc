@@ -223,7 +223,8 @@ std::vector<Setting> MakeSettings() {
              "writes wait."),
       Number("entries-retained", kInternalGroup, "ENTRIES", 0, 1'000'000'000, &R::entries_retained,
              "Number of applied entries kept in the log after a checkpoint, so that a slightly "
-             "lagging follower needs no snapshot."),
+             "lagging follower needs no snapshot. Unless this or entries-retained-bytes is given, "
+             "a leader also keeps on disk what an absent member misses."),
       Number(
           "entries-retained-bytes", kInternalGroup, kBytes, 0, 64 * kGiB,
           &R::entries_retained_bytes,
@@ -240,12 +241,13 @@ std::vector<Setting> MakeSettings() {
              "snapshot-timeout-ms."),
       Number("snapshot-log-bytes-max", kInternalGroup, kBytes, 0, 64 * kGiB,
              &R::snapshot_log_bytes_max,
-             "Maximum size of the log that a leader keeps for a live follower that lags or is "
-             "receiving a snapshot. Beyond it, the follower gets a new snapshot."),
+             "Maximum size of the log that a leader keeps in memory for a live follower that lags "
+             "or is receiving a snapshot. The rest is kept on disk."),
 
       Number("memory-bytes-max", "Memory", kBytes, 0, 1024 * kGiB * 64, &S::memory_bytes_max,
-             "Memory limit of the node. The index, the cache, the log, requests and responses each "
-             "get a share, unless their own setting is given. 0: the limit of the cgroup, or the "
+             "Memory limit of the node. Requests wait for memory, and are refused if they can "
+             "never fit. "
+             "Other limits are caps within it. 0: the limit of the cgroup, or the "
              "machine's memory. At least 64 MiB."),
       Number("cache-bytes", "Limits", kBytes, 0, 1024 * kGiB, &C::cache_bytes,
              "Size of the cache of values. Other values are read from disk when needed."),

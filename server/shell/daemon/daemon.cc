@@ -266,7 +266,11 @@ int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Outp
   if (settings.memory_bytes_max == 0) {
     settings.memory_bytes_max = MemoryLimit();
   }
-  ApplyMemoryCeiling(&settings);
+  for (const auto& [name, value] : ApplyMemoryCeiling(&settings)) {
+    log->Write(LogLevel::kWarning, "setting-lowered",
+               {Field("setting", name), Field("value", value),
+                Field("memory_bytes_max", settings.memory_bytes_max)});
+  }
   const std::unique_ptr<PeriodicTask> purger = StartMemoryPurger(settings.memory_bytes_max);
   if (settings.etcd) {
     LogFlags(*settings.etcd, log);

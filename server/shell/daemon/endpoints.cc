@@ -106,6 +106,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                                   Metrics* metrics, const NodeLog* log,
                                                   const Pages& find_page) {
   rpc::PortOptions monitors = options;
+  monitors.memory = UnlimitedMemory();
+  options.on_refused = [this] { ++refused_; };
   options.name = "clients";
   options.anonymous.requires_credentials = [services] { return services->requires_credentials(); };
   options.anonymous.check = services->CredentialCheck();
@@ -125,13 +127,14 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
       (files - kept) * kGreedyToOthers / (kGreedyToOthers + 1) / kDescriptorsPerHttpClient;
   HttpLimits limits{.connections_bytes_max = ShareOfMemory(settings, 4, SIZE_MAX),
                     .receiving_bytes_max = ShareOfMemory(settings, 16, 256 << 20),
-                    .on_refused = [this] { ++refused_; }};
+                    .on_refused = options.on_refused,
+                    .memory = options.memory};
   const std::size_t watches_max =
       std::min(http_clients_max, limits.connections_bytes_max / HttpLimits::kConnectionBytes) / 4 *
       3;
   gateway_ = std::make_unique<etcd::Gateway>(
       options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
-      watches_max, ShareOfMemory(settings, 16, 256 << 20));
+      watches_max, ShareOfMemory(settings, 16, 256 << 20), options.memory);
   if (settings.serves_json) {
     options.api = gateway_->Api(JsonBodyBytesMax(settings));
   }

@@ -162,6 +162,7 @@ class Node::Impl {
     rpc::PortOptions peers = PeerPortOptions(settings_.replica().raft.election_timeout);
     peers.methods = services_->PeerMethods();
     rpc::PortOptions clients;
+    clients.memory = &runtime_->context().dispatcher->memory();
     clients.anonymous.bytes_max = rpc::AnonymousBytesMax(settings_.memory_bytes_max);
     clients.anonymous.on_closed = [this](std::size_t connections) {
       log_.WriteLimited(LogLevel::kWarning, "anonymous", Seconds(10), "anonymous-clients-closed",

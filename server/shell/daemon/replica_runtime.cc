@@ -111,7 +111,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       .started = Driver::Now(),
       .log = &log_,
       .certificates = [&certificates =
-                           dependencies.certificates] { return certificates.Describe(); }};
+                           dependencies.certificates] { return certificates.Describe(); },
+      .pin_value_files = [this] { return store_.state().PinValueFiles(); }};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

@@ -35,7 +35,7 @@ constexpr std::size_t kLargeBodyBytes = HttpResponse::kSmallBodyBytes;
 // So are a small body with many values, and a burst of a stream's requests.
 constexpr std::ptrdiff_t kInlineValuesMax = 2'048;
 constexpr std::size_t kInlineStreamBytesMax = 2 << 10;
-// The overhead that a Budget charges per message. It covers a small response.
+// The overhead that is charged per message. It covers a small response.
 constexpr std::size_t kMessageBytes = 256;
 // A call that is charged less is small. A stream that reaches this charge is not read until its client has read the
 // responses.
@@ -274,49 +274,41 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
 
 }  // namespace
 
-// The memory of requests that await their responses. Anybody can send them, since credentials are checked after
-// the translation. Thread-safe.
-class Gateway::Budget {
- public:
-  explicit Budget(std::size_t bytes_max) : bytes_max_(bytes_max) {}
-
-  // Whether a call may grow to `call_bytes`.
-  bool Admits(std::size_t call_bytes) const {
-    return bytes < (call_bytes < kSmallCallBytes ? 2 : 1) * bytes_max_;
-  }
-
-  std::atomic<std::size_t> bytes = 0;
-
- private:
-  const std::size_t bytes_max_;
-};
-
 // Carries one call's responses to the HTTP server's thread. Thread-safe.
 class Gateway::Outbox {
  public:
-  Outbox(std::function<void()> wake, std::shared_ptr<Budget> budget)
-      : budget_(std::move(budget)), wake_(std::move(wake)) {}
-  ~Outbox() { budget_->bytes -= charged_; }
+  Outbox(std::function<void()> wake, const Route& route)
+      : route_(route), wake_(std::move(wake)), charged_(*route.pending) {}
   Outbox(const Outbox&) = delete;
   Outbox& operator=(const Outbox&) = delete;
 
   // Counts `bytes` of requests until the client has taken all responses so far. False if they do not fit.
   bool Charge(std::size_t bytes) {
     const net::MutexLock lock(mutex_);
-    if (!budget_->Admits(charged_ + bytes)) {
+    // Anybody can send them, since credentials are checked after the translation.
+    const bool is_small = charged_.bytes() + bytes < kSmallCallBytes;
+    const std::uint64_t bytes_max = std::min<std::uint64_t>(
+        route_.pending_bytes_max, route_.ledger->Attainable(MemoryAccount::kRequests) / 4);
+    if (route_.pending->charged_bytes() >= (is_small ? 2 : 1) * bytes_max) {
       return false;
     }
-    charged_ += bytes;
-    budget_->bytes += bytes;
+    charged_.Resize(charged_.bytes() + bytes);
     return true;
   }
   void Refund(std::size_t bytes) {
     const net::MutexLock lock(mutex_);
-    RefundLocked(std::min(bytes, charged_));
+    RefundLocked(std::min(bytes, charged_.bytes()));
+  }
+  // See rpc::Client::AwaitDelivery().
+  bool AwaitDelivery() {
+    const net::MutexLock lock(mutex_);
+    writable_bytes_ = 0;
+    awaits_writable_ = bytes_ > 0;
+    return awaits_writable_;
   }
   std::size_t charged() const {
     const net::MutexLock lock(mutex_);
-    return charged_;
+    return charged_.bytes();
   }
 
   // Bodies queued for the slow thread. Later ones must follow them there, to stay in order.
@@ -355,7 +347,7 @@ class Gateway::Outbox {
   void PutCall(std::unique_ptr<rpc::Call> call) {
     const net::MutexLock lock(mutex_);
     if (wake_ != nullptr) {
-      RefundLocked(charged_);
+      RefundLocked(charged_.bytes());
       call_ = std::move(call);
       wake_();
     }
@@ -400,22 +392,21 @@ class Gateway::Outbox {
     Taken taken{.message = std::move(messages_.front())};
     messages_.pop_front();
     bytes_ -= taken.message->size();
-    RefundLocked(messages_.empty() ? charged_ : 0);
-    taken.became_writable =
-        bytes_ <= rpc::Client::kWritableBelowBytes && std::exchange(awaits_writable_, false);
+    RefundLocked(messages_.empty() ? charged_.bytes() : 0);
+    taken.became_writable = bytes_ <= writable_bytes_ && std::exchange(awaits_writable_, false);
     return taken;
   }
 
  private:
   void RefundLocked(std::size_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    charged_ -= bytes;
-    budget_->bytes -= bytes;
+    charged_.Resize(charged_.bytes() - bytes);
   }
 
-  const std::shared_ptr<Budget> budget_;
+  const Route& route_;
   mutable net::Mutex mutex_;
   std::function<void()> wake_ ABSL_GUARDED_BY(mutex_);
-  std::size_t charged_ ABSL_GUARDED_BY(mutex_) = 0;
+  MemoryHold charged_ ABSL_GUARDED_BY(mutex_);
+  std::size_t writable_bytes_ ABSL_GUARDED_BY(mutex_) = rpc::Client::kWritableBelowBytes;
   std::optional<HttpResponse::Chunk> chunk_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<rpc::Call> call_ ABSL_GUARDED_BY(mutex_);
   std::deque<std::string> messages_ ABSL_GUARDED_BY(mutex_);
@@ -430,7 +421,7 @@ class Gateway::UnaryResponse final : public HttpResponse {
                 std::function<void()> wake)
       : gateway_(*gateway),
         route_(*route),
-        outbox_(std::make_shared<Outbox>(std::move(wake), route->budget)) {
+        outbox_(std::make_shared<Outbox>(std::move(wake), *route)) {
     std::string body = std::exchange(request.body, {});
     gateway_.ParseBody(
         route_, std::move(body), outbox_,
@@ -571,6 +562,7 @@ class Gateway::Stream final : public rpc::Client {
         [gateway = &gateway_, stream_id = stream_id_] { gateway->streams_.erase(stream_id); });
   }
   std::size_t waiting_bytes() const override { return outbox_->bytes(); }
+  bool AwaitDelivery() override { return outbox_->AwaitDelivery(); }
 
   Instant deadline = Instant::Never();
 
@@ -594,7 +586,7 @@ class Gateway::StreamResponse final : public HttpResponse {
         route_(*route),
         stream_id_(++gateway->last_stream_),
         is_long_lived_(route->is_long_lived || request.has_more),
-        outbox_(std::make_shared<Outbox>(std::move(wake), route->budget)) {
+        outbox_(std::make_shared<Outbox>(std::move(wake), *route)) {
     gateway_.open_watches_ += is_long_lived_ ? 1 : 0;
     std::string body = std::exchange(request.body, {});
     gateway_.ParseBody(
@@ -686,7 +678,7 @@ class Gateway::StreamResponse final : public HttpResponse {
 };
 
 Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
-                 std::size_t pending_bytes_max)
+                 std::size_t pending_bytes_max, MemoryLedger* ledger)
     : methods_(methods),
       run_(std::move(run)),
       types_(google::protobuf::util::NewTypeResolverForDescriptorPool(
@@ -696,8 +688,9 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
     return absl::StrCat(kTypeUrlPrefix, "/", message->full_name());
   };
   // A stream may never respond, and must not use up the budget of the other calls.
-  const auto call_budget = std::make_shared<Budget>(pending_bytes_max);
-  const auto stream_budget = std::make_shared<Budget>(pending_bytes_max);
+  const auto call_budget = std::make_shared<MemoryMeter>(&ledger->meter(MemoryAccount::kRequests));
+  const auto stream_budget =
+      std::make_shared<MemoryMeter>(&ledger->meter(MemoryAccount::kRequests));
   for (const auto& [path, name] : kPaths) {
     Route& route = routes_[std::string(path)];
     route.name = name;
@@ -713,7 +706,9 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
       route.client_streaming = described->client_streaming();
       route.server_streaming = described->server_streaming();
       route.is_long_lived = path == "/watch" || path == "/election/observe";
-      route.budget = route.client_streaming ? stream_budget : call_budget;
+      route.pending = route.client_streaming ? stream_budget : call_budget;
+      route.pending_bytes_max = pending_bytes_max;
+      route.ledger = ledger;
     }
   }
   slow_thread_ = std::thread([this] {

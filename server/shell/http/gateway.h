@@ -21,6 +21,7 @@
 #include "server/node/rpc/call.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/rpc/http_api.h"
+#include "server/shell/rpc/port_memory.h"
 
 namespace lockstep::server::etcd {
 
@@ -33,7 +34,7 @@ class Gateway {
   // Large requests are refused while `pending_bytes_max` of requests await their responses, and small ones at twice as
   // much. Requests of bidirectional streams have a separate budget of that size.
   Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
-          std::size_t pending_bytes_max = 16 << 20);
+          std::size_t pending_bytes_max = 16 << 20, MemoryLedger* ledger = UnlimitedMemory());
   // REQUIRES: the HTTP server that used Api() is destroyed, and `run` runs no more tasks.
   ~Gateway();
 
@@ -49,7 +50,6 @@ class Gateway {
   void ExpireStreams();
 
  private:
-  class Budget;  // limits the bytes of pending requests
   class Outbox;  // passes a call's responses to the HTTP server's thread
   class Stream;
   class StreamResponse;
@@ -63,8 +63,10 @@ class Gateway {
     // As the .proto file declares them, however the method is implemented.
     bool client_streaming = false;
     bool server_streaming = false;
-    bool is_long_lived = false;  // lasts until the client disconnects
-    std::shared_ptr<Budget> budget;
+    bool is_long_lived = false;            // lasts until the client disconnects
+    std::shared_ptr<MemoryMeter> pending;  // requests that await their responses
+    std::size_t pending_bytes_max = 0;
+    const MemoryLedger* ledger = nullptr;
   };
 
   std::unique_ptr<HttpResponse> Serve(HttpRequest request, std::function<void()> wake);

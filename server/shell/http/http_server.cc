@@ -598,9 +598,9 @@ void HttpServer::Remove(int descriptor) {
 }
 
 void HttpServer::SetBytes(Connection& connection, std::size_t bytes) {
-  connections_bytes_ -= connection.bytes;
+  connection_memory_.Resize(connection_memory_.bytes() - connection.bytes);
   connection.bytes = connection.is_evicted ? 0 : bytes;
-  connections_bytes_ += connection.bytes;
+  connection_memory_.Resize(connection_memory_.bytes() + connection.bytes);
 }
 
 void HttpServer::SetEvictable(Connection& connection, bool is_evictable) {
@@ -614,7 +614,9 @@ void HttpServer::SetEvictable(Connection& connection, bool is_evictable) {
 }
 
 bool HttpServer::EvictFor(std::size_t bytes) {
-  while (connections_bytes_ + bytes > limits_.connections_bytes_max) {
+  const std::uint64_t bytes_max = std::min<std::uint64_t>(
+      limits_.connections_bytes_max, limits_.memory->Attainable(MemoryAccount::kConnections) / 2);
+  while (connection_memory_.bytes() + bytes > bytes_max) {
     if (evictable_.empty()) {
       return false;
     }
@@ -644,10 +646,11 @@ void HttpServer::TakeBody(Request& request, std::string_view bytes) {
   }
   request.body.append(bytes);
   if (request.body.size() > kOwnBodyBytes) {
-    receiving_bytes_ +=
-        receiving_.emplace(request.id, &request).second ? request.body.size() : bytes.size();
+    body_memory_.Resize(body_memory_.bytes() + (receiving_.emplace(request.id, &request).second
+                                                    ? request.body.size()
+                                                    : bytes.size()));
   }
-  while (receiving_bytes_ > limits_.receiving_bytes_max && receiving_.size() > 1) {
+  while (body_memory_.bytes() > limits_.receiving_bytes_max && receiving_.size() > 1) {
     Request& oldest = *receiving_.begin()->second;
     Request& victim = now - oldest.began > kBodyGrace ? oldest : *receiving_.rbegin()->second;
     victim.received = absl::ResourceExhaustedError("too many requests");
@@ -656,7 +659,7 @@ void HttpServer::TakeBody(Request& request, std::string_view bytes) {
 }
 
 std::string HttpServer::ReleaseBody(Request& request) {
-  receiving_bytes_ -= receiving_.erase(request.id) * request.body.size();
+  body_memory_.Resize(body_memory_.bytes() - receiving_.erase(request.id) * request.body.size());
   return std::exchange(request.body, {});
 }
 

@@ -23,6 +23,7 @@
 #include "net/shell/mutex.h"
 #include "server/shell/http/page_renderer.h"
 #include "server/shell/rpc/http_api.h"
+#include "server/shell/rpc/port_memory.h"
 
 struct MHD_Connection;
 struct MHD_Daemon;
@@ -40,6 +41,7 @@ struct HttpLimits {
   std::size_t receiving_bytes_max = 16 << 20;
   // Called for each refused connection, on the server's thread.
   std::function<void()> on_refused = [] {};
+  MemoryLedger* memory = UnlimitedMemory();  // the two budgets are caps on its accounts
 };
 
 class HttpServer {
@@ -65,7 +67,7 @@ class HttpServer {
     std::string peer;
     bool is_encrypted = false;
     Request* request = nullptr;
-    std::size_t bytes = 0;                                           // in connections_bytes_
+    std::size_t bytes = 0;                                           // in connection_memory_
     std::optional<std::list<Connection*>::iterator> evictable = {};  // its place in evictable_
     bool is_evicted = false;
   };
@@ -116,11 +118,11 @@ class HttpServer {
   // The server's thread only.
   std::unordered_map<int, Connection> connections_;  // by descriptor
   std::list<Connection*> evictable_;                 // the least recently used first
-  std::size_t connections_bytes_ = 0;
+  MemoryHold connection_memory_{limits_.memory->meter(MemoryAccount::kConnections)};
   std::unordered_map<std::uint64_t, Request*> requests_;
   std::uint64_t last_request_ = 0;
   std::map<std::uint64_t, Request*> receiving_;  // those with a large body, the oldest first
-  std::size_t receiving_bytes_ = 0;
+  MemoryHold body_memory_{limits_.memory->meter(MemoryAccount::kRequests)};
   std::map<std::uint64_t, Request*> sending_;  // those with a large unary response
   std::chrono::steady_clock::time_point next_timeout_update_;
 

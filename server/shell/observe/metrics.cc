@@ -368,6 +368,10 @@ void AddStatus(const Status& status, Scrape& scrape) {
                status.pending_requests);
   scrape.Gauge("lockstep_log_memory_bytes", "Size of the log's entries in memory.",
                status.log_bytes);
+  scrape.Gauge(
+      "lockstep_log_spilled_bytes",
+      "Size of the entries that this leader keeps on disk only for followers that are behind.",
+      status.spilled_bytes);
   if (status.disk) {
     scrape.Gauge("lockstep_disk_free_bytes", "Free disk space available to the databases.",
                  status.disk->free_bytes);

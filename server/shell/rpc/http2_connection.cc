@@ -34,7 +34,7 @@ constexpr int kControlFramesPerCall = 2;  // as gRPC's clients send them
 
 // See BeginLargeRequest(). A request is large if it exceeds a narrow window.
 constexpr std::uint32_t kNarrowWindow = 16 << 10;
-constexpr std::size_t kLargeRequestBytesMax = 32 << 20;
+constexpr std::size_t kLargeRequestShare = 8;
 constexpr std::size_t kGrantedBytes = 4 << 20;
 
 constexpr std::size_t kMessageReserveBytes = 16 << 10;
@@ -373,7 +373,12 @@ void Http2Connection::BeginLargeRequest(Stream& stream) {
   stream.is_large = true;
   large_requests_.emplace(stream.id, &stream);
   large_request_bytes_ += stream.prefix.length;
-  if (large_request_bytes_ > kLargeRequestBytesMax && !std::exchange(has_narrow_windows_, true)) {
+  // Interleaved requests complete late, so they may take only a part of the memory that is left.
+  const std::size_t left =
+      dependencies_.receiving_bytes_max -
+      std::min(dependencies_.receiving_bytes_max, dependencies_.receiving_bytes);
+  if (large_requests_.size() > 1 && large_request_bytes_ > left / kLargeRequestShare &&
+      !std::exchange(has_narrow_windows_, true)) {
     SetStreamWindow(kNarrowWindow);
   }
   GrantWindows();
@@ -394,7 +399,8 @@ void Http2Connection::EndLargeRequest(Stream& stream) {
 void Http2Connection::GrantWindows() {
   std::size_t granted = 0;
   for (const auto& [id, stream] : large_requests_) {
-    if (!has_narrow_windows_ || granted >= kGrantedBytes) {
+    if (!has_narrow_windows_ ||
+        granted > std::min(kGrantedBytes - 1, dependencies_.receiving_bytes_max / 64)) {
       return;
     }
     granted += stream->prefix.length;
@@ -413,7 +419,13 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
 
 bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
   std::size_t& all = dependencies_.receiving_bytes;
-  if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max) {
+  // A small request that arrives whole is served even when others have filled the buffers.
+  const bool is_guaranteed =
+      waiting_.empty() && stream.receiving == 0 && bytes == stream.prefix.length &&
+      bytes <= kNarrowWindow &&
+      (streams_.size() <= kGuaranteedStreams || all / 2 < dependencies_.receiving_bytes_max);
+  if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max &&
+      !is_guaranteed) {
     RespondError(stream, stream.TemporaryError(
                              absl::StatusCode::kResourceExhausted,
                              absl::StrCat("too many requests in flight: ", all, " bytes")));
@@ -564,7 +576,8 @@ bool Http2Connection::ServeWaiting() {
       continue;
     }
     stream->is_queued = false;
-    if (std::exchange(stream->awaits_writable, false) && stream->exchange != nullptr) {
+    if (stream->is_writable() && stream->exchange != nullptr) {
+      stream->awaits_writable = false;
       stream->exchange->OnWritable();
     }
     if (!stream->buffered_input.empty()) {

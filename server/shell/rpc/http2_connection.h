@@ -109,6 +109,10 @@ class Http2Connection {
   std::size_t large_request_bytes() const { return large_request_bytes_; }
   // Estimates the connection's memory, in time linear in the number of streams.
   std::size_t CountBytes() const;
+  // The same without requests and responses, in constant time.
+  std::size_t lasting_bytes() const {
+    return static_cast<std::size_t>(session_bytes_) + input_.capacity() + streams_.size() * 2048;
+  }
 
   // Queues the response of a completed call. Drops it if the client has cancelled the call.
   void Respond(std::unique_ptr<Call> call);

@@ -236,6 +236,11 @@ std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t leng
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;
   stream.Refill();
+  if (stream.awaits_delivery && stream.waiting_bytes() == 0 &&
+      stream.out.capacity() > kSmallResponseBytes) {
+    std::string().swap(stream.out);
+    stream.sent = 0;
+  }
   stream.last_progress = last_data_sent_ = now_;
   stream.CountUnsent();
   stream.QueueIfUnblocked();

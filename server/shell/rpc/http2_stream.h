@@ -96,6 +96,12 @@ struct Http2Connection::Stream final : public Client {
     Resume();
   }
   std::size_t waiting_bytes() const override { return out.size() - sent + unencoded_bytes; }
+  bool AwaitDelivery() override {
+    awaits_delivery = waiting_bytes() > 0;
+    awaits_writable = awaits_writable || awaits_delivery;
+    return awaits_delivery;
+  }
+  bool is_writable() const { return awaits_writable && !(awaits_delivery && waiting_bytes() > 0); }
   const std::string& peer() const override { return *connection.peer_; }
   std::shared_ptr<const std::string> common_name() const override {
     return connection.common_name_;
@@ -186,7 +192,7 @@ struct Http2Connection::Stream final : public Client {
   bool is_busy() const { return exchange != nullptr && !exchange->accepts_messages(); }
   // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.
   void QueueIfUnblocked() {
-    if ((!buffered_input.empty() || awaits_writable) && !is_queued &&
+    if ((!buffered_input.empty() || is_writable()) && !is_queued &&
         waiting_bytes() <= kUnsentPerStreamMax && !is_busy()) {
       is_queued = true;
       connection.unblocked_.push_back(id);
@@ -244,6 +250,7 @@ struct Http2Connection::Stream final : public Client {
   std::string buffered_input;               // held back while the client does not read
   bool is_queued = false;                   // is in unblocked_
   bool awaits_writable = false;
+  bool awaits_delivery = false;  // it is writable only without any unsent bytes
 
   // The response.
   std::vector<std::pair<std::string, std::string>> response_headers;

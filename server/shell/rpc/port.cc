@@ -31,6 +31,7 @@ constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 // Limits per connection and turn, so that no client starves the others.
 constexpr std::size_t kReadBytes = 64 << 10;
+constexpr std::size_t kShortReadBytes = 4 << 10;  // for what may begin an upload that must wait
 constexpr std::size_t kWriteBytes = 128 << 10;
 constexpr int kWritesPerTurn = 8;
 constexpr int kReadsAtShutdown = 16;
@@ -56,6 +57,7 @@ constexpr Duration kAnonymousSliceMin = Milliseconds(1);
 // Charged for the objects of a connection, and for those of OpenSSL before its first read.
 constexpr std::size_t kConnectionBytes = 2 << 10;
 constexpr std::size_t kTlsConnectionBytes = 16 << 10;
+constexpr std::size_t kIdleConnectionBytes = 32 << 10;  // an estimate, until the next tick
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
@@ -69,6 +71,13 @@ Instant Now() {
 int UnacknowledgedBytes(int connection) {
   int bytes = 0;
   return ioctl(connection, SIOCOUTQ, &bytes) == 0 ? bytes : 0;
+}
+
+// Megabytes in the send buffer would hide a slow reader's progress, and take memory that no ledger counts. Has no effect
+// on Unix sockets.
+void LimitUnsentBytes(int connection) {
+  constexpr int kUnsentBytesMax = 128 << 10;
+  setsockopt(connection, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax, sizeof(kUnsentBytesMax));
 }
 
 // Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
@@ -108,6 +117,13 @@ struct Port::Connection {
         opened(now),
         last_received(now) {}
 
+  // Without `http2`.
+  std::size_t CountBytes() const {
+    return (socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
+           static_cast<std::size_t>(std::max<std::int64_t>(tls_bytes, 0)) + first.capacity() +
+           unsent.capacity();
+  }
+
   const std::uint64_t id;
   Socket socket;
   const std::string peer;
@@ -130,7 +146,8 @@ struct Port::Connection {
   bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
   bool is_accounted = false;   // it is in anonymous_memory_
   std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
-  bool closing = false;        // linger once all output is sent
+  MemoryHold memory;
+  bool closing = false;  // linger once all output is sent
   // When Linger() was called, or Never.
   Instant lingering_since = Instant::Never();
   std::size_t skipped = 0;  // bytes discarded since then
@@ -353,6 +370,12 @@ void Port::Open(int descriptor, bool is_plaintext) {
     close(descriptor);
     return;
   }
+  MemoryLedger& memory = *options_.memory;
+  if (!HasMemoryForConnection(memory)) {
+    options_.on_refused();
+    close(descriptor);
+    return;
+  }
   Socket::Tls tls;
   if (options_.start_tls != nullptr && !is_plaintext) {
     tls = options_.start_tls(descriptor);
@@ -365,9 +388,15 @@ void Port::Open(int descriptor, bool is_plaintext) {
   Connection& connection =
       *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
            .first->second;
+  connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), kIdleConnectionBytes);
   const std::size_t host_connections = ++connections_by_host_[HostOf(connection.peer)];
-  if (host_connections > 1 && 2 * host_connections > connections_.size() &&
-      !options_.admits_greedy(descriptor)) {
+  const bool is_greedy = host_connections > 1 && 2 * host_connections > connections_.size();
+  if (is_greedy && !LeavesMemoryForOtherHosts(memory)) {
+    options_.on_refused();
+    Close(connection);
+    return;
+  }
+  if (is_greedy && !options_.admits_greedy(descriptor)) {
     Close(connection);
     return;
   }
@@ -423,7 +452,10 @@ void Port::Read(Connection& connection) {
     return;
   }
   const std::int64_t tls_bytes_before = TlsBytesOfThread();
-  const ssize_t read = connection.socket.Read(input_.data(), input_.size());
+  const bool reads_little =
+      uploads_.MustWait(connection.id, dependencies_.receiving_bytes + dependencies_.serving_bytes);
+  const ssize_t read =
+      connection.socket.Read(input_.data(), reads_little ? kShortReadBytes : input_.size());
   connection.tls_bytes += TlsBytesOfThread() - tls_bytes_before;
   if (read == Socket::kClosed) {
     if (!connection.socket.tls_error().empty()) {
@@ -462,6 +494,17 @@ bool Port::AwaitsUploadTurn(Connection& connection) {
 }
 
 void Port::StartUploadTurns() {
+  // A buffer grows by doubling, and a request is copied when it is parsed.
+  request_memory_.Resize(2 * (dependencies_.receiving_bytes + dependencies_.serving_bytes));
+  const std::uint64_t allowed =
+      request_memory_.bytes() + options_.memory->Available(MemoryAccount::kRequests);
+  // Turns begin well before requests are refused.
+  uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 8, 1, options_.upload_budget_bytes),
+                     options_.message_bytes_max);
+  dependencies_.receiving_bytes_max =
+      std::min(options_.receiving_bytes_max,
+               std::max<std::size_t>(
+                   {allowed / 2, options_.upload_budget_bytes, 4 * options_.message_bytes_max}));
   for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
     if (const auto found = connections_.find(id); found != connections_.end()) {
       found->second->awaits_upload = false;
@@ -505,6 +548,9 @@ void Port::DetectProtocol(Connection& connection, std::string first) {
       connection.first = std::move(first);
       return;
     }
+    if (options_.memory->has_limit()) {
+      LimitUnsentBytes(connection.socket.descriptor());
+    }
     connection.http2 =
         std::make_unique<Http2Connection>(connection.id, connection.peer, &dependencies_);
     if (const X509* const certificate = connection.socket.verified_certificate()) {
@@ -519,10 +565,7 @@ void Port::DetectProtocol(Connection& connection, std::string first) {
     Close(connection);
     return;
   }
-  // Megabytes in the send buffer would hide a slow reader's progress from the idle timeout. Fails for Unix sockets.
-  constexpr int kUnsentBytesMax = 128 << 10;
-  setsockopt(connection.socket.descriptor(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax,
-             sizeof(kUnsentBytesMax));
+  LimitUnsentBytes(connection.socket.descriptor());
   options_.serve_http(pair[1], connection.peer, connection.socket.is_tls());
   connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
   PumpRelay(connection);
@@ -678,14 +721,13 @@ void Port::Account(Connection& connection) {
     anonymous_memory_.Remove(connection.id);
     return;
   }
-  anonymous_memory_.Set(
-      connection.id, HostOf(connection.peer),
-      (connection.socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
-          static_cast<std::size_t>(std::max<std::int64_t>(connection.tls_bytes, 0)) +
-          connection.first.capacity() + connection.unsent.capacity() +
-          (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
-  const std::vector<std::uint64_t> excess =
-      anonymous_memory_.Excess(dependencies_.anonymous.bytes_max);
+  connection.memory.Resize(connection.CountBytes() +
+                           (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
+  anonymous_memory_.Set(connection.id, HostOf(connection.peer), connection.memory.bytes());
+  // Anonymous clients must leave memory for the connections of users.
+  const std::vector<std::uint64_t> excess = anonymous_memory_.Excess(
+      std::min<std::uint64_t>(dependencies_.anonymous.bytes_max,
+                              options_.memory->Attainable(MemoryAccount::kConnections) / 3));
   for (const std::uint64_t id : excess) {
     Close(*connections_.at(id));
   }
@@ -765,6 +807,12 @@ void Port::Tick() {
       continue;
     }
     connection->http2->Tick(now_);
+    if (!connection->is_accounted) {
+      if (connection->unsent.empty()) {
+        connection->unsent.shrink_to_fit();
+      }
+      connection->memory.Resize(connection->CountBytes() + connection->http2->lasting_bytes());
+    }
     if (connection->awaits_upload) {
       connection->last_received = now_;  // the response to a ping would not be read
     }
@@ -790,6 +838,25 @@ void Port::Tick() {
   }
   for (const std::uint64_t id : expired) {
     Close(*connections_.at(id));
+  }
+  CloseExcessConnections();
+}
+
+void Port::CloseExcessConnections() {
+  if (!MustCloseConnection(*options_.memory)) {
+    return;
+  }
+  std::vector<std::uint64_t> ids;
+  ids.reserve(connections_.size());
+  for (const auto& [id, connection] : connections_) {
+    ids.push_back(id);
+  }
+  std::ranges::sort(ids);
+  // The server for HTTP/1.1 releases its part later, so one tick closes at most half.
+  for (const std::size_t kept = (ids.size() + 1) / 2;
+       ids.size() > kept && MustCloseConnection(*options_.memory); ids.pop_back()) {
+    options_.on_refused();
+    Close(*connections_.at(ids.back()));
   }
 }
 

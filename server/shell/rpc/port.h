@@ -24,6 +24,7 @@
 #include "server/node/rpc/call.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/rpc/http2_connection.h"
+#include "server/shell/rpc/port_memory.h"
 #include "server/shell/rpc/san_verifier.h"
 #include "server/shell/rpc/socket.h"
 #include "server/shell/rpc/upload_queue.h"
@@ -31,7 +32,10 @@
 namespace lockstep::server::rpc {
 
 struct PortOptions : ConnectionOptions {
-  const char* name = "port";  // names the threads; at most 12 characters
+  const char* name = "port";                 // names the threads; at most 12 characters
+  MemoryLedger* memory = UnlimitedMemory();  // must outlive the port's thread
+  // Called when a connection is closed because the ledger has no memory for it.
+  std::function<void()> on_refused = [] {};
   // Once requests that are being received or served exceed this, large ones are read in turn (upload_queue.h).
   std::size_t upload_budget_bytes = SIZE_MAX;
   // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
@@ -129,6 +133,8 @@ class Port final : public CallReturn {
   // Serves anonymous connections round-robin, for about as long as this turn has spent on all other work.
   void ServeAnonymous();
   void Tick();
+  // Closes the newest connections, if the data has grown into their memory.
+  void CloseExcessConnections();
   void StartDraining();
   // Whether the port can close without any client losing a response.
   bool Drained() const;
@@ -164,6 +170,7 @@ class Port final : public CallReturn {
   std::deque<std::uint64_t> anonymous_turns_;
   AnonymousMemory anonymous_memory_;
   UploadQueue uploads_{options_.upload_budget_bytes};
+  MemoryHold request_memory_{options_.memory->meter(MemoryAccount::kRequests)};
   SanVerifier san_verifier_;
   std::vector<std::uint64_t> verifying_;  // wait for san_verifier_
   std::string scratch_;

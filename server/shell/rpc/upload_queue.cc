@@ -6,13 +6,13 @@ namespace lockstep::server::rpc {
 
 bool UploadQueue::TryRead(std::uint64_t connection, std::size_t request_bytes,
                           std::size_t held_bytes) {
-  if (request_bytes == 0 || active_.contains(connection) ||
-      (waiting_.empty() && held_bytes <= budget_bytes_)) {
+  if (request_bytes == 0 || !MustWait(connection, held_bytes)) {
     return true;
   }
   // One connection with many requests leaves most of the budget to the others.
   waiting_.push_back(
-      {.connection = connection, .bytes = std::min(request_bytes, budget_bytes_ / 4)});
+      {.connection = connection,
+       .bytes = std::min(request_bytes, std::max(budget_bytes_ / 4, message_bytes_))});
   return false;
 }
 

@@ -22,10 +22,20 @@ class UploadQueue {
   static constexpr Duration kTurnTimeout = Milliseconds(250);
 
   explicit UploadQueue(std::size_t budget_bytes) : budget_bytes_(budget_bytes) {}
+  // A turn is long enough for a request of `message_bytes`, or the parts of all waiting requests would add up.
+  void SetBudget(std::size_t bytes, std::size_t message_bytes) {
+    budget_bytes_ = bytes;
+    message_bytes_ = message_bytes;
+  }
 
   // Returns whether `connection`, whose incomplete large requests have a size of `request_bytes`, may be read while the
   // server holds `held_bytes` of requests. If not, it is queued, and must not be read until StartTurns() returns it.
   bool TryRead(std::uint64_t connection, std::size_t request_bytes, std::size_t held_bytes);
+
+  // Whether TryRead() would return false for a large request.
+  bool MustWait(std::uint64_t connection, std::size_t held_bytes) const {
+    return (!waiting_.empty() || held_bytes > budget_bytes_) && !active_.contains(connection);
+  }
 
   // Records a read. A turn ends once its bytes were read, or no large request is incomplete.
   void OnRead(std::uint64_t connection, std::size_t bytes, bool has_large_request);
@@ -44,7 +54,8 @@ class UploadQueue {
     Instant expires = {};
   };
 
-  const std::size_t budget_bytes_;
+  std::size_t budget_bytes_;
+  std::size_t message_bytes_ = 0;
   std::deque<Turn> waiting_;
   std::map<std::uint64_t, Turn> active_;  // by connection
 };

@@ -59,7 +59,8 @@ void ExactlyOnce::Committed(const CanonicalLog& canonical, SimTime now) {
 
 void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine) const {
   const Index applied = machine.applied_index();
-  for (Index index = before.Next(); index <= applied; index = index.Next()) {
+  for (Index index = std::max(before.Next(), reference_.base()); index <= applied;
+       index = index.Next()) {
     for (const ModelStore::Change& change : reference_.ChangesBy(index)) {
       const std::string& key = change.key;
       const std::optional<kv::KeyValue> expected = reference_.At(key, applied);
@@ -179,12 +180,13 @@ const kv::TransactionResult* ExactlyOnce::ResultOf(const kv::Transact& command) 
 }
 
 SimTime ExactlyOnce::TimeOf(const kv::Transact& command) const {
-  return committed_at_[ExecutionOf(command).value];
+  return committed_at_[ExecutionOf(command).value - reference_.base().value];
 }
 
 Revision ExactlyOnce::RevisionBefore(SimTime time) const {
   const auto later = std::lower_bound(committed_at_.begin() + 1, committed_at_.end(), time);
-  return reference_.RevisionAt({static_cast<std::uint64_t>(later - committed_at_.begin() - 1)});
+  return reference_.RevisionAt(
+      {reference_.base().value + static_cast<std::uint64_t>(later - committed_at_.begin() - 1)});
 }
 
 void ExactlyOnce::CheckNotExecuted(const kv::Transact& command,

@@ -23,6 +23,7 @@ class ExactlyOnce {
   void SetBounds(const kv::Bounds& bounds) { reference_.SetBounds(bounds); }
   // Sets the user-defined state machine, or null.
   void Host(const StateMachineType* type) { reference_.Host(type); }
+  void BeginWith(const kv::Image& image) { reference_.BeginWith(image); }
 
   // Executes the new entries of `canonical`, committed at `now`, in the reference model.
   void Committed(const CanonicalLog& canonical, SimTime now);
@@ -57,7 +58,7 @@ class ExactlyOnce {
   std::vector<Evidence> ResponseEvidence(NodeId node, const kv::Command& command) const;
 
   Reference reference_;
-  std::vector<SimTime> committed_at_{SimTime{}};  // by index
+  std::vector<SimTime> committed_at_{SimTime{}};  // by index, from Reference::base()
 };
 
 }  // namespace lockstep::sim

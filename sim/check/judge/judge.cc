@@ -28,8 +28,16 @@ void Judge::Begin(const raft::Membership& membership) {
 }
 
 void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotten) {
+  if (const kv::Summary& data = stored.image.summary;
+      is_restored_ && canonical_.last_index() == Index()) {
+    canonical_.BeginAfter({data.applied_index, data.applied_term});
+    Begin(stored.image.membership.membership);
+    exactly_once_.BeginWith(stored.image);
+  }
   Node& node = At(id);
-  if (may_have_forgotten) {
+  if (is_restored_ && node.state.applied_index == Index()) {
+    Believe(node, stored);
+  } else if (may_have_forgotten) {
     promises_are_void_ = promises_are_void_ || !node.durable.DifferenceFrom(stored.log).empty() ||
                          stored.image.summary != node.state;
     Believe(node, stored);
@@ -48,8 +56,9 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
 }
 
 void Judge::Reverted(NodeId id, const StoredState& found) {
+  At(id).reverted_in = std::max(At(id).reverted_in, At(id).durable.hard_state().current_term);
   Believe(At(id), found);
-  At(id).reverted_in = found.log.hard_state.current_term;
+  election_safety_.Reverted(id, found.log.hard_state);
 }
 
 void Judge::MayHaveLostCheckpoints(NodeId id, const kv::Summary& found) {
@@ -132,6 +141,20 @@ bool Judge::Knows(NodeId id, NodeId other) const {
   return false;
 }
 
+raft::MembershipAt Judge::StoredConfiguration(NodeId id) const {
+  const Node& node = At(id);
+  const Index checkpoint = std::max(node.state.applied_index, node.durable.base().index);
+  for (Index index = node.durable.last_index(); index > checkpoint; index = index.Previous()) {
+    const raft::Entry& entry = node.durable.At(index)->entry;
+    if (entry.kind == raft::EntryKind::kMembership) {
+      return {index, *raft::DecodeMembership(entry.payload.view())};
+    }
+  }
+  const auto later =
+      std::ranges::upper_bound(configurations_, checkpoint, {}, &raft::MembershipAt::index);
+  return later == configurations_.begin() ? raft::MembershipAt() : *(later - 1);
+}
+
 bool Judge::HasSeenAlteredData() const {
   return std::ranges::any_of(nodes_, [](const Node& node) { return node.was_altered; });
 }
@@ -158,6 +181,10 @@ void Judge::Wrote(NodeId id, const raft::Write& write) {
 }
 
 void Judge::NoteVoters(const raft::Membership& membership) {
+  while (nodes_.size() + 1 < membership.next_id.value) {
+    durable_.push_back(&nodes_.emplace_back().durable);
+    election_safety_.AddNode();
+  }
   for (const auto& [id, member] : membership.members) {
     if (member.voter) {
       At(id).has_been_voter = true;

@@ -5,6 +5,7 @@
 #define LOCKSTEP_SIM_CHECK_JUDGE_JUDGE_H_
 
 #include <cstddef>
+#include <deque>
 #include <map>
 #include <optional>
 #include <span>
@@ -59,7 +60,9 @@ class Judge {
   void SawAnother() { was_another_ = true; }
   // What its state.db durably holds.
   Index Checkpointed(NodeId node) const { return At(node).state.applied_index; }
-  Index HighestApplied(NodeId node) const { return nodes_[node.value - 1].highest_applied; }
+  Index HighestApplied(NodeId node) const {
+    return node == NodeId() ? Index() : At(node).highest_applied;
+  }
   // Whether somebody ever used the id of a node without being it.
   bool WasAnother() const { return was_another_; }
   // Whether what `node` durably holds tells it which files are those of `other`, a member; or it
@@ -97,10 +100,17 @@ class Judge {
 
   // The configuration that the cluster begins with.
   void Begin(const raft::Membership& membership);
-  // The one that is in force when all that anybody has committed is applied.
+  // The cluster begins with restored or recovered files, which the first start of each member shows. The very first
+  // start must load all rows, because reference() begins with them.
+  void BeginRestored() { is_restored_ = true; }
+  bool is_restored() const { return is_restored_; }
+  // The configuration that is in force when all that anybody has committed is applied.
   const raft::Membership& committed_membership() const { return committed_membership_; }
   // Those that committed entries hold, in order.
   const std::vector<raft::MembershipAt>& configurations() const { return configurations_; }
+
+  // The last configuration on the disk of `node`. It has index 0 and no members if no entry has set one.
+  raft::MembershipAt StoredConfiguration(NodeId node) const;
 
   // The configuration that `node` goes by from now on: when it starts, and after the step in which
   // that changes.
@@ -147,8 +157,8 @@ class Judge {
     HeardRounds heard_rounds;
   };
 
-  Node& At(NodeId node) { return nodes_[node.value - 1]; }
-  const Node& At(NodeId node) const { return nodes_[node.value - 1]; }
+  Node& At(NodeId node) { return nodes_.at(node.value - 1); }
+  const Node& At(NodeId node) const { return nodes_.at(node.value - 1); }
 
   static void Believe(Node& node, const StoredState& stored);
   void CheckLogLoaded(NodeId id, const raft::DurableState& log);
@@ -158,7 +168,7 @@ class Judge {
   void CheckCommit(Node& node, const raft::View& view, Index before, bool leads);
   void CheckApplied(Node& node, NodeId id, const Replica& replica);
 
-  std::vector<Node> nodes_;
+  std::deque<Node> nodes_;                 // by ID - 1; grows with the configurations
   std::vector<const LogShadow*> durable_;  // of nodes_
   CanonicalLog canonical_;
   ElectionSafety election_safety_;
@@ -172,6 +182,7 @@ class Judge {
   SimTime now_;
   ClockBounds clocks_;
   bool promises_are_void_ = false;
+  bool is_restored_ = false;
   bool was_another_ = false;
 };
 

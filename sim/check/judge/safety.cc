@@ -88,7 +88,8 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
          voter.durable.current_term);
   }
   const auto vote = voter.votes.find(state.current_term);
-  if (vote != voter.votes.end() && vote->second != state.voted_for) {
+  if (vote != voter.votes.end() && vote->second != state.voted_for &&
+      !voter.lost_votes.contains(state.current_term)) {
     fail(state.voted_for == NodeId() ? "has no vote on disk"
                                      : Sentence("voted for node ", state.voted_for),
          " in term ", state.current_term, ", but had already voted for node ", vote->second,
@@ -96,19 +97,25 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
   }
   voter.durable = state;
   if (state.voted_for != NodeId()) {
-    voter.votes.emplace(state.current_term, state.voted_for);
+    voter.votes[state.current_term] = state.voted_for;
+    voter.lost_votes.erase(state.current_term);
+  }
+}
+
+void ElectionSafety::Reverted(NodeId node, const raft::HardState& state) {
+  Voter& voter = nodes_[node.value - 1];
+  voter.durable = state;
+  for (auto vote = voter.votes.lower_bound(state.current_term); vote != voter.votes.end(); ++vote) {
+    voter.lost_votes.insert(vote->first);
   }
 }
 
 void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
-  if (seen_.size() <= log.last_index().value) {
-    seen_.resize(log.last_index().value + 1);
-  }
   for (Index index = first; index <= log.last_index(); index = index.Next()) {
     const ShadowEntry& appended = *log.At(index);
     const Term term = appended.entry.term;
     const Term previous = *log.TermAt(index.Previous());
-    std::vector<Seen>& seen = seen_[index.value];
+    std::vector<Seen>& seen = seen_[index];
     const auto same =
         std::ranges::find_if(seen, [&](const Seen& other) { return other.term == term; });
     if (same == seen.end()) {
@@ -233,10 +240,7 @@ void HeardRounds::CheckCounted(NodeId leader, Term term, NodeId follower,
 }
 
 void Digests::Applied(NodeId node, const kv::Summary& summary) {
-  const std::uint64_t index = summary.applied_index.value;
-  if (seen_.size() <= index) {
-    seen_.resize(index + 1);
-  }
+  const Index index = summary.applied_index;
   std::optional<Seen>& seen = seen_[index];
   if (!seen.has_value()) {
     seen = Seen{node, summary};

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "core/kv/types.h"
@@ -25,6 +26,9 @@ class ElectionSafety {
  public:
   explicit ElectionSafety(std::size_t nodes) : nodes_(nodes) {}
 
+  // Adds the node with the next ID.
+  void AddNode() { nodes_.emplace_back(); }
+
   // Records that `node`, whose log has `membership`, leads `term`. Throws Violation if another node has led the term,
   // or if no majority has stored a vote for `node`.
   void Elected(NodeId node, Term term, const raft::Membership& membership);
@@ -33,12 +37,16 @@ class ElectionSafety {
   // vote is lost.
   void HardStateDurable(NodeId node, const raft::HardState& state);
 
+  // The disk of `node` was reverted to a copy with `state`. Its later votes still count for their candidates.
+  void Reverted(NodeId node, const raft::HardState& state);
+
   std::size_t terms_led() const { return leaders_.size(); }
 
  private:
   struct Voter {
     raft::HardState durable;
     std::map<Term, NodeId> votes;  // all that were ever stored
+    std::set<Term> lost_votes;     // those that a revert has taken from its disk
   };
 
   std::vector<Voter> nodes_;  // by id - 1
@@ -61,7 +69,7 @@ class LogMatching {
     std::uint64_t hash = 0;
     NodeId node;  // the first to append it
   };
-  std::vector<std::vector<Seen>> seen_;  // by index; few terms ever meet at one index
+  std::map<Index, std::vector<Seen>> seen_;  // few terms ever meet at one index
 };
 
 // ---- Leader Completeness (Raft §3.6): a committed entry is in the log of every later leader. The commit rule
@@ -124,7 +132,7 @@ class Digests {
     NodeId node;  // the first to apply the index
     kv::Summary summary;
   };
-  std::vector<std::optional<Seen>> seen_;  // by applied index
+  std::map<Index, std::optional<Seen>> seen_;  // by applied index
 };
 
 }  // namespace lockstep::sim

@@ -22,9 +22,8 @@ class CommandChecker : public Checker {
 
   void Started(const SimNode&) override { commands_.clear(); }
 
-  void RequestArrives(const SimNode& node, const Request& request) override {
-    if (std::optional<kv::Command> command = CommandOf(request);
-        command.has_value() && !node.has_foreign_identity()) {
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (std::optional<kv::Command> command = CommandOf(request); command.has_value()) {
       commands_.insert_or_assign(request.id, *std::move(command));
     }
   }
@@ -51,7 +50,7 @@ class CommandChecker : public Checker {
       context_.probes.Count(Probe::kCommandForwarded);
     }
     // A denial needs no entry, and the workloads check it. A range may hold the key that alter-memory adds.
-    if ((error != nullptr && *error >= kv::CommandError::kNoCredentials) ||
+    if ((error != nullptr && *error >= kv::CommandError::kNoCredentials) || !HasReference(node) ||
         judge_.HasSeenAlteredData()) {
       return;
     }
@@ -98,7 +97,7 @@ class AuditChecker : public Checker {
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
-    if (!node.config().audits || node.has_foreign_identity() || judge_.promises_are_void() ||
+    if (!node.config().audits || !HasReference(node) || judge_.promises_are_void() ||
         judge_.HasSeenAlteredData()) {
       return;
     }

@@ -52,14 +52,14 @@ class MismatchChecker : public Checker {
   }
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
-    if (ReportsMismatch(message) && !judge_.HasSeenAlteredData() && !judge_.WasAnother()) {
+    if (ReportsMismatch(message) && !judge_.HasSeenAlteredData() && !node.has_foreign_identity()) {
       Fail("replica-digest", node, "reported a digest mismatch, but no node's data was altered");
     }
   }
 
   void Diverged(const SimNode& node, const std::string& why) override {
-    if (!node.has_altered_data() && !node.disk().may_have_forgotten() &&
-        !judge_.AlteredDataMayCount()) {
+    if (!node.has_altered_data() && !node.has_foreign_identity() &&
+        !node.disk().may_have_forgotten() && !judge_.AlteredDataMayCount()) {
       Fail<kAtStart>("replica-digest", node,
                      "stopped as diverged, but its data was neither altered nor lost: ", why);
     }
@@ -135,7 +135,7 @@ class DigestChecker : public Checker {
            ", but has been idle at index ", idle_.at, " for an election timeout");
     }
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
-    if (append == nullptr || node.RunsFirstRelease() || judge_.WasAnother()) {
+    if (append == nullptr || node.RunsFirstRelease() || node.has_foreign_identity()) {
       return;
     }
     if (!judge_.HasSeenAlteredData() && !judge_.promises_are_void()) {

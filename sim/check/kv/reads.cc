@@ -71,7 +71,7 @@ class ReadChecker : public Checker {
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (const auto* read = std::get_if<Read>(&request.body);
-        read != nullptr && !node.has_foreign_identity()) {
+        read != nullptr && HasReference(node)) {
       const bool is_bounded = read->consistency == Consistency::kBoundedStaleness;
       reads_[request.id] = {.read = *read,
                             .at = node.now(),
@@ -91,7 +91,7 @@ class ReadChecker : public Checker {
 
   void Responds(const SimNode& node, const Reply& reply) override {
     const auto found = reads_.extract(reply.id);
-    if (found.empty()) {
+    if (found.empty() || !HasReference(node)) {
       return;
     }
     const PendingRead& pending = found.mapped();
@@ -156,7 +156,7 @@ class ReadChecker : public Checker {
     if (level == Consistency::kBoundedStaleness) {
       count(result.revision < pending.committed_at_age ? Probe::kBoundedReadTooOldByClocks
                                                        : Probe::kBoundedReadServedLocally);
-      return judge_.clocks().AgesHold(node.id()) ? pending.committed_at_age : Revision();
+      return judge_.clocks().AgesHold(node.number()) ? pending.committed_at_age : Revision();
     }
     if (level != Consistency::kSerializable) {
       Fail<kAtResponse>("read-freshness", node,
@@ -429,7 +429,8 @@ class LocalReadChecker : public Checker {
     const auto* const read = std::get_if<Read>(&request.body);
     const Duration election = Microseconds(context_.settings.election_timeout_us);
     if (read == nullptr || !context_.liveness.Covers(node.now() + (Duration() - election)) ||
-        !context_.liveness.IsTarget(node.id()) || context_.settings.upgrade != 0) {
+        !context_.liveness.IsTarget(node.number()) ||
+        judge_.committed_membership().rules < raft::kRulesKnown) {
       return;
     }
     const bool leads = RaftOf(node).role() == Role::kLeader;

@@ -13,6 +13,7 @@
 #include "core/kv/command/requests.h"
 #include "core/state_machine.h"
 #include "sim/check/checker.h"
+#include "sim/check/model/memory_need.h"
 
 namespace lockstep::sim {
 namespace {
@@ -180,7 +181,8 @@ class RefusalChecker : public Checker {
     } else if (const auto* const append = std::get_if<raft::AppendEntries>(&message.body)) {
       state_.commit_delivered = std::max(state_.commit_delivered, append->leader_commit);
     } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
-      state_.forwards.try_emplace({message.from, forward->number}, forward->command,
+      // Shared bytes would count as a leak of the node.
+      state_.forwards.try_emplace({message.from, forward->number}, Bytes::Copy(forward->command),
                                   ArrivalAt(node));
     }
   }
@@ -262,13 +264,16 @@ class RefusalChecker : public Checker {
     const bool has_wrong_leader = kind == RefusalKind::kNotLeader &&
                                   state_.leader_changed < pending.arrival.step &&
                                   leader != RaftOf(node).leader();
+    const bool lacks_memory =
+        kind == RefusalKind::kInvalid &&
+        MayExceedMemory(pending.request, reference().store(), node.config().memory_bytes_max);
     const bool is_justified =
         is_response_too_large ? kind == RefusalKind::kInvalid && read != nullptr &&
                                     node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
         : is_disk_stalled ? kind == RefusalKind::kNotLeader  // checked in liveness/stalls.cc
                           : HasReason(node, pending, kind);
 
-    if (!is_justified || has_wrong_leader || text.empty() ||
+    if (!(is_justified || lacks_memory) || has_wrong_leader || text.empty() ||
         is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
       Fail("refusal-reason", node, "refused request ", reply.id, " with \"", text, "\", but ",
            !is_justified ? "that reason never held while the request waited"

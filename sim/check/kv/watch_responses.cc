@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "sim/check/model/memory_need.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -73,7 +74,17 @@ struct WatchResponseChecker::Context {
   WatchStreamId stream;
   Revision compacted;
   const ModelStore& store;
+  std::uint64_t memory_bytes;
+  const std::map<WatchStreamId, Stream>& streams;
 
+  // A node guarantees a watch for each 32 KiB of its memory.
+  bool HasManyWatches() const {
+    std::uint64_t watches = 0;
+    for (const auto& [id, each] : streams) {
+      watches += each.watches.size();
+    }
+    return memory_bytes != 0 && watches >= memory_bytes >> 15;
+  }
   Violation Failure(Property property, WatchId watch, const std::string& text,
                     std::vector<Evidence> evidence = {}) const {
     return WatchViolation(property, node, stream, watch, text, std::move(evidence));
@@ -113,13 +124,13 @@ void WatchResponseChecker::Requested(WatchStreamId id, const WatchRequest& reque
 }
 
 void WatchResponseChecker::Responded(NodeId node, const WatchResponse& response, Revision compacted,
-                                     const ModelStore& store) {
+                                     const ModelStore& store, std::uint64_t memory_bytes) {
   const auto stream = streams_.find(response.stream);
   if (stream == streams_.end()) {
     return;  // the stream has closed
   }
   stream->second.sent_bytes += response.bytes;
-  const Context context{node, response.stream, compacted, store};
+  const Context context{node, response.stream, compacted, store, memory_bytes, streams_};
   std::visit(
       [&](const auto& body) {
         context.CheckRevision(body.revision);
@@ -174,7 +185,8 @@ void WatchResponseChecker::Check(Stream& stream, const WatchRefused& body, const
     return (body.reason == WatchRefused::Reason::kDenied && MayBeDenied(request)) ||
            (body.reason == WatchRefused::Reason::kNoSuchRevision &&
             static_cast<std::int64_t>(request.start.value) < 0) ||
-           (body.reason == WatchRefused::Reason::kTooMany && stream.watches.size() >= 200'000) ||
+           (body.reason == WatchRefused::Reason::kTooMany &&
+            (stream.watches.size() >= 200'000 || context.HasManyWatches())) ||
            (body.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(request.id)) ||
            (body.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
             end <= request.keys.key);
@@ -246,6 +258,11 @@ void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& body,
     }
     stream.canceling.erase(canceling);
     stream.watches.erase(found);
+    return;
+  }
+  if (found != stream.watches.end() && found->second.sent.Next() < body.compacted &&
+      MayExceedMemory(body.compacted.Previous(), context.store, context.memory_bytes)) {
+    found->second.is_compacted = true;
     return;
   }
   if (found == stream.watches.end() || found->second.sent.Next() >= body.compacted ||

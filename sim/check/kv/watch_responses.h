@@ -25,9 +25,9 @@ class WatchResponseChecker {
   void Closed(WatchStreamId stream) { streams_.erase(stream); }
 
   // Throws Violation if the response is wrong. The node has the history from `compacted` on, and `store` has all
-  // committed changes.
+  // committed changes. `memory_bytes` is the node's limit, or 0.
   void Responded(NodeId node, const WatchResponse& response, Revision compacted,
-                 const ModelStore& store);
+                 const ModelStore& store, std::uint64_t memory_bytes = 0);
 
   // A watch that started at the current revision is never canceled by a compaction, unless its client is slow or this
   // is called, as it is when the node skips revisions.

@@ -32,7 +32,7 @@ class WatchChecker : public Checker {
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     const kv::History& history = node.replica().machine().store().history();
     const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
-                                 HasTinyWindow(node) ||
+                                 HasTinyWindow(node) || context_.settings.paused_watchers != 0 ||
                                  HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
     for (const WatchResponse& response : effects.watch_answers) {
       const std::uint64_t unread = std::exchange(state_.unread[response.stream],
@@ -46,7 +46,8 @@ class WatchChecker : public Checker {
         state_.responses.MayFallBehind();
       }
       if (IsChecked(node)) {
-        state_.responses.Responded(node.id(), response, history.compacted(), reference().store());
+        state_.responses.Responded(node.id(), response, history.compacted(), reference().store(),
+                                   node.config().memory_bytes_max);
       }
     }
     if (may_fall_behind) {
@@ -72,7 +73,7 @@ class WatchChecker : public Checker {
   }
   // A watch may see the key that alter-memory adds.
   bool IsChecked(const SimNode& node) const {
-    return !node.has_foreign_identity() && !judge_.HasSeenAlteredData();
+    return HasReference(node) && !judge_.HasSeenAlteredData();
   }
 
   struct State {
@@ -95,8 +96,8 @@ class WaiterChecker : public Checker {
     const auto* create = std::get_if<CreateWatch>(&request);
     // The names of all queues begin with "a-" (QueueName() in sim/workload).
     if (create == nullptr || !create->without_puts || !create->keys.end.empty() ||
-        !create->keys.key.starts_with("a-") || node.has_foreign_identity() ||
-        judge_.promises_are_void() || judge_.HasSeenAlteredData()) {
+        !create->keys.key.starts_with("a-") || !HasReference(node) || judge_.promises_are_void() ||
+        judge_.HasSeenAlteredData()) {
       return;
     }
     const Revision before = create->start == Revision() ? node.replica().machine().revision()

@@ -42,7 +42,7 @@ class ReportedHealthChecker : public Checker {
     const Index first_commit = state.first_commit.value_or(raft.commit_index());
     state.first_commit = first_commit;
     if (raft.leader() == NodeId() || raft.now() < state.next_check || judge_.promises_are_void() ||
-        judge_.WasAnother()) {
+        node.has_foreign_identity()) {
       return;
     }
     state.next_check = raft.now() + raft.config().election_timeout;

@@ -27,7 +27,7 @@ class WarningChecker : public Checker {
              const std::vector<server::Field>& fields) override {
     const LivenessPhase& liveness = context_.liveness;
     const Duration timeout = Microseconds(context_.settings.election_timeout_us);
-    if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.id())) {
+    if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.number())) {
       return;
     }
     // A forwarded command that was silently lost before the phase is logged at its timeout. That is seven election
@@ -42,8 +42,14 @@ class WarningChecker : public Checker {
     }
     std::string text(event);
     for (const server::Field& field : fields) {
-      if (field.name() == "peer" && !liveness.IsTarget({std::stoull(field.value())})) {
-        return;
+      if (field.name() == "operation" && field.value() == "auth") {
+        return;  // concurrent logins wait for each other's password hashes
+      }
+      if (field.name() == "peer") {
+        const SimNode* const peer = FindNode(context_.nodes, {std::stoull(field.value())});
+        if (peer == nullptr || !liveness.IsTarget(peer->number())) {
+          return;
+        }
       }
       absl::StrAppend(&text, " ", field.name(), "=", field.value());
     }

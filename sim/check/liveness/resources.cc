@@ -17,6 +17,7 @@
 #include "sim/check/checker.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
+#include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
@@ -446,24 +447,30 @@ class SpinChecker : public Checker {
  public:
   using Checker::Checker;
 
+  void Started(const SimNode&) override { calls_matched_ = 0; }
+
   void RequestArrives(const SimNode& node, const Request& request) override {
     const std::pair causes(node.machine().world.calls.frames(),
                            node.replica().machine().applied_index());
+    if (causes.first != causes_.first) {
+      new_frames_ = causes.first - causes_.first;  // a paused node handles them all at once
+    }
     if (std::exchange(causes_, causes) != causes || node.now() > since_ + Window(node)) {
       since_ = node.now();
       repeats_.clear();
     }
     const auto* const read = std::get_if<Read>(&request.body);
     const bool is_range = read != nullptr && read->range.has_value();
+    // Requests other than ranges count as equal. One that a call has queued is no repetition.
+    if (MatchCall(node) && !is_range) {
+      return;
+    }
     const std::uint64_t repeats =
         ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
-    // All other requests count as equal, and those of all operations may have been queued.
     // Without any frame, a test submits the requests itself.
     // An external program may have any number of equal requests queued, up to all that it has sent.
-    const std::uint64_t queued_max = context_.settings.serves_program ? context_.program_inputs
-                                     : is_range                       ? 0
-                                                : context_.plan.operations.size();
-    if (causes.first > 0 && repeats > kRepeatsMax + queued_max) {
+    const std::uint64_t queued_max = context_.settings.serves_program ? context_.program_inputs : 0;
+    if (causes.first > 0 && repeats > kRepeatsMax + queued_max + new_frames_) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
@@ -475,6 +482,17 @@ class SpinChecker : public Checker {
   // A stalled client has up to 24 equal lists in flight, and each may read its keys three times.
   static constexpr std::uint64_t kRepeatsMax = 150;
 
+  // Attributes a request to a call that the node's client port has received. Returns false if each call has one.
+  bool MatchCall(const SimNode& node) {
+    const RpcPort* const port =
+        node.machine().world.calls.PortAt(node.addresses().client.ToString());
+    if (port == nullptr || calls_matched_ >= port->calls_begun()) {
+      return false;
+    }
+    ++calls_matched_;
+    return true;
+  }
+
   // Timers repeat some requests: a backup that is due looks for a quorum eight times in each interval.
   Duration Window(const SimNode& node) const {
     const Duration timeout = node.config().raft.election_timeout;
@@ -482,7 +500,9 @@ class SpinChecker : public Checker {
     return (backups == Duration() ? timeout : std::min(timeout, backups)) * 10;
   }
 
+  std::uint64_t calls_matched_ = 0;
   std::pair<std::uint64_t, Index> causes_;
+  std::uint64_t new_frames_ = 0;
   SimTime since_;
   std::map<Range, std::uint64_t> repeats_;
 };

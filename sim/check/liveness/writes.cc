@@ -74,7 +74,10 @@ class LostWriteChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode&) override { arrivals_.clear(); }
+  void Started(const SimNode&) override {
+    arrivals_.clear();
+    has_forwarded_ = false;
+  }
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (request.forwards && std::holds_alternative<kv::Transact>(request.body)) {
@@ -83,24 +86,38 @@ class LostWriteChecker : public Checker {
   }
   void Responds(const SimNode&, const Reply& reply) override { arrivals_.erase(reply.id); }
 
-  // A write that the leader has refused may be forwarded again.
+  // A write may be forwarded again after a refusal, or only now if the network has not delivered a leader's messages.
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
     if (reply != nullptr && reply->refusal != 0) {
       since_ = RaftOf(node).now();
     }
+    if (IsAddressedTo(node, message) &&
+        (std::holds_alternative<raft::AppendEntries>(message.body) ||
+         std::holds_alternative<raft::InstallSnapshot>(message.body))) {
+      const Instant now = RaftOf(node).now();
+      if (message.term != heard_in_ || now >= heard_at_ + node.config().raft.election_timeout) {
+        since_ = now;
+      }
+      heard_in_ = message.term;
+      heard_at_ = now;
+    }
+  }
+  // A process forwards nothing until it has replayed its log up to cluster version 4.
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (std::holds_alternative<raft::Forward>(message.body) &&
+        !std::exchange(has_forwarded_, true)) {
+      since_ = RaftOf(node).now();
+    }
   }
   void ConnectionRefused(const SimNode& node, NodeId) override { since_ = RaftOf(node).now(); }
   // After a jump in time, a write that was not sent yet has had no chance to time out.
-  void ClockChanged(const SimNode&) override { leadership_ = {}; }
-  void Resumed(const SimNode&) override { leadership_ = {}; }
+  void ClockChanged(const SimNode&) override { has_jumped_ = true; }
+  void Resumed(const SimNode&) override { has_jumped_ = true; }
 
   void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
-    const std::pair leadership(raft.leader(), raft.current_term());
-    // Followers forward from cluster version 4 on.
-    if (std::exchange(leadership_, leadership) != leadership ||
-        node.replica().machine().rules() < raft::kRulesWithHistory) {
+    if (std::exchange(has_jumped_, false)) {
       since_ = std::max(raft.now(), node.LocalTime());
     }
     if (arrivals_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
@@ -117,13 +134,18 @@ class LostWriteChecker : public Checker {
 
  private:
   bool HasAppliedLogOfLeader(const SimNode& node) const {
-    const SimNode& leader = *context_.nodes[RaftOf(node).leader().value - 1];
-    return leader.running() && RaftOf(leader).current_term() == RaftOf(node).current_term() &&
-           RaftOf(leader).log().last_index() == node.replica().machine().applied_index();
+    const SimNode* const leader = FindNode(context_.nodes, RaftOf(node).leader());
+    return leader != nullptr && leader->running() &&
+           RaftOf(*leader).current_term() == RaftOf(node).current_term() &&
+           RaftOf(*leader).log().last_index() == node.replica().machine().applied_index();
   }
 
   std::map<RequestId, Instant> arrivals_;
-  std::pair<NodeId, Term> leadership_;
+  // The last message of a leader that the network has delivered.
+  Term heard_in_;
+  Instant heard_at_;
+  bool has_forwarded_ = false;
+  bool has_jumped_ = false;
   Instant since_;  // the last reason to forward a write again
 };
 

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "sim/check/checker.h"
 
@@ -140,6 +141,27 @@ class MemberChangeChecker : public Checker {
     transfers_ = false;
   }
 
+  void Sends(const SimNode&, const raft::Message& message, std::uint64_t) override {
+    if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+      round_ = append->round;
+    }
+  }
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    const auto* const reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+    if (reply == nullptr || raft.membership().membership.IsVoter(message.from) || !reply->success ||
+        reply->match != raft.log().last_index() || reply->match != raft.commit_index() ||
+        transfers_ || node.driver().has_pending_effects() ||
+        SenderProgress(node, message) == nullptr) {
+      return;
+    }
+    if (Learner& learner = learners_[message.from]; reply->round > learner.round) {
+      learner.round = round_;
+      learner.caught_up.push_back(raft.now());
+    }
+  }
+
   void RequestArrives(const SimNode& node, const Request& request) override {
     const raft::Node& raft = RaftOf(node);
     const auto* change = std::get_if<MembershipChange>(&request.body);
@@ -171,6 +193,9 @@ class MemberChangeChecker : public Checker {
   }
 
   void EffectsTaken(const SimNode&, const Effects& effects) override {
+    if (effects.membership.has_value() || HasEvent(effects, raft::Event::Kind::kBecameLeader)) {
+      learners_.clear();
+    }
     for (const raft::Event& event : effects.events) {
       if (event.kind == raft::Event::Kind::kTransferBegan ||
           event.kind == raft::Event::Kind::kTransferEnded) {
@@ -210,20 +235,33 @@ class MemberChangeChecker : public Checker {
     std::optional<Membership> requested = {};  // if the leader has appended it
   };
 
-  static void EvaluateChange(const SimNode& node, const MembershipChange& change,
-                             Pending& pending) {
+  struct Learner {
+    std::vector<Instant> caught_up;  // when it acknowledged the whole log, once for each round trip
+    std::uint64_t round = 0;         // the leader's heartbeat round at the last of these
+  };
+
+  // Whether the learner had the whole log in four round trips of the last election timeout (§4.2.1).
+  bool KeepsUp(const raft::Node& leader, NodeId id) {
+    const std::vector<Instant>& times = learners_[id].caught_up;
+    return times.size() >= 4 &&
+           leader.now() < times[times.size() - 4] + leader.config().election_timeout;
+  }
+
+  void EvaluateChange(const SimNode& node, const MembershipChange& change, Pending& pending) {
     const raft::Node& raft = RaftOf(node);
     const Membership& before = pending.before.membership;
     const bool is_changing = before.IsJoint() || pending.before.index > raft.commit_index() ||
                              raft.log().TermAt(raft.commit_index()) != raft.current_term();
     const std::optional<Membership> requested = RequestedMembership(before, change);
     if (raft.membership().index == pending.before.index) {
-      const bool promotes = std::ranges::any_of(change.standings, [&](const auto& each) {
-        return each.standing == Standing::kVoter && !before.IsVoter(each.id);
+      const bool promotes_early = std::ranges::any_of(change.standings, [&](const auto& each) {
+        return each.standing == Standing::kVoter && !before.IsVoter(each.id) &&
+               !KeepsUp(raft, each.id);
       });
       pending.is_invalid = !requested.has_value();
-      pending.is_busy |= is_changing || raft.AwaitsVersion() ||
-                         (requested.has_value() && (promotes || !HasLiveQuorum(raft, *requested)));
+      pending.is_busy |=
+          is_changing || raft.AwaitsVersion() ||
+          (requested.has_value() && (promotes_early || !HasLiveQuorum(raft, *requested)));
       return;
     }
     const Membership& result = raft.membership().membership;
@@ -318,6 +356,8 @@ class MemberChangeChecker : public Checker {
 
   std::map<RequestId, Pending> pending_;
   bool transfers_ = false;
+  std::uint64_t round_ = 0;
+  std::map<NodeId, Learner> learners_;  // in this term and configuration
 };
 
 // A learner that is promoted has all that its leader had two election timeouts earlier, by the leader's clock.

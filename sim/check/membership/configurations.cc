@@ -157,8 +157,10 @@ class BootstrapDecisionChecker : public Checker {
          std::span(context_.nodes).first(InitialMemberCount(context_.settings))) {
       const std::optional<server::BootstrapState> theirs = StoredBootstrap(*other);
       if (own.has_value() && theirs.has_value() && own->proposal != theirs->proposal &&
-          !other->disk().may_have_forgotten()) {
-        Fail("bootstrap", node, "treated the bootstrap as decided, but machine ", other->id(),
+          !other->disk().may_have_forgotten() &&
+          !other->disk().MayBeCorrupt(server::kBootstrapFileName) &&
+          !node.disk().MayBeCorrupt(server::kBootstrapFileName)) {
+        Fail("bootstrap", node, "treated the bootstrap as decided, but machine ", other->number(),
              " has not stored the same proposal");
       }
     }
@@ -169,7 +171,7 @@ class BootstrapDecisionChecker : public Checker {
 };
 
 // In a cluster without members of older releases, the first leader writes the newest cluster version before any
-// command, and within an election timeout, even if members are down.
+// command, and within an election timeout, even if members are down. A restored cluster may serve at an older one.
 class VersionChecker : public Checker {
  public:
   using Checker::Checker;
@@ -180,7 +182,7 @@ class VersionChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const std::uint32_t version = raft.membership().membership.rules;
     if (raft.role() != Role::kLeader || version == raft::kRulesKnown ||
-        context_.settings.upgrade != 0) {
+        context_.settings.upgrade != 0 || !HasReference(node) || judge_.is_restored()) {
       return;
     }
     since_ = std::exchange(led_, raft.current_term()) == raft.current_term() ? since_ : raft.now();

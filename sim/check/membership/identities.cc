@@ -14,7 +14,7 @@ namespace {
 
 template <class... Words>
 [[noreturn]] void FailMachine(Property property, const SimNode& node, const Words&... words) {
-  throw Violation(property, Sentence("machine ", node.id(), " ", words...),
+  throw Violation(property, Sentence("machine ", node.number(), " ", words...),
                   {when::Started(node.id())});
 }
 
@@ -45,26 +45,18 @@ void CheckReplacesPredecessor(const SimNode& node, const raft::Membership& membe
 
 }  // namespace
 
-Identities::Identities(const Settings& settings, const Judge& judge)
-    : settings_(settings),
-      judge_(judge),
-      cluster_(ClusterOf(settings)),
-      last_id_{InitialMemberCount(settings)} {}
-
-void Identities::Expect(NodeId machine, NodeId id) {
-  machines_[machine].expected = id;
-  last_id_ = std::max(last_id_, id);
-}
+Identities::Identities(const Settings& settings, const Judge& judge, const Nodes& nodes)
+    : settings_(settings), judge_(judge), nodes_(nodes), cluster_(ClusterOf(settings)) {}
 
 void Identities::Identified(const SimNode& node, const server::Settings& server) {
   if (server.cluster_id() != cluster_) {
     FailMachine("bootstrap", node, "started with cluster ID ", server.cluster_id(),
                 ", but the cluster's ID is ", cluster_);
   }
-  const NodeId expected = node.is_repairing() ? machines_[node.id()].expected : node.id();
-  if (server.node_id != expected) {
-    FailMachine("join", node, "started as node ", server.node_id, ", but was assigned node ID ",
-                expected);
+  if (node.awaits_id() ? server.node_id <= std::max(node.id(), {InitialMemberCount(settings_)})
+                       : server.node_id != node.id() && !node.disk().forgot_by_lying()) {
+    FailMachine("join", node, "started as node ", server.node_id, ", but ",
+                node.awaits_id() ? "needs a new ID" : Sentence("is node ", node.id()));
   }
   if (node.is_repairing()) {
     CheckFilesKept(node);
@@ -74,12 +66,12 @@ void Identities::Identified(const SimNode& node, const server::Settings& server)
 void Identities::FoundCorruption(const SimNode& node) {
   std::vector<std::string> names = node.disk().List();
   std::erase_if(names, [](const std::string& name) { return !IsDataFile(name); });
-  machines_[node.id()].corrupt_files = names;
+  machines_[node.number()].corrupt_files = names;
 }
 
 void Identities::CheckFilesKept(const SimNode& node) const {
   const std::vector<std::string> present = node.disk().List();
-  for (const std::string& name : machines_.at(node.id()).corrupt_files) {
+  for (const std::string& name : machines_.at(node.number()).corrupt_files) {
     if (!node.disk().may_have_forgotten() &&
         std::ranges::none_of(present, [&](const std::string& path) {
           return path.starts_with("damaged-") && path.ends_with("/" + name);
@@ -117,13 +109,16 @@ void Identities::CheckInitialMembership(const SimNode& node, const raft::Members
                   raft::ToText(*other.initial), ")");
     }
   }
-  machines_[node.id()].initial = initial;
+  machines_[node.number()].initial = initial;
 }
 
 void Identities::CheckAdded(const SimNode& node) const {
   const Incarnation incarnation = node.config().raft.incarnation;
   bool was_added = false;
   for (const raft::MembershipAt& committed : judge_.configurations()) {
+    if (committed.membership.Find(node.id()) == nullptr) {
+      continue;  // a late duplicate of its request may add a removed node again
+    }
     for (const auto& [id, member] : committed.membership.members) {
       if (id == node.id() && !std::exchange(was_added, true) && node.flags().auto_join) {
         CheckReplacesPredecessor(node, committed.membership);
@@ -141,23 +136,32 @@ void Identities::CheckAdded(const SimNode& node) const {
   }
 }
 
-void Identities::Stops(const SimNode& node, bool power_cut) {
-  if (power_cut && node.awaits_id()) {
-    machines_[node.id()].disk_at_join = &node.disk();
+void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
+  if (effects.membership.has_value() && !node.has_foreign_identity()) {
+    for (const std::unique_ptr<SimNode>& each : nodes_) {
+      CheckMembersAt(*each, effects.membership->membership);
+    }
   }
 }
 
-void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
-  // A machine whose disk has dropped the synced record of its join joins again, as a new member.
-  const auto may_have_joined_twice = [](const auto& each) {
-    return each.second.disk_at_join != nullptr && each.second.disk_at_join->forgot_by_lying();
-  };
-  if (effects.membership.has_value() && !node.has_foreign_identity() &&
-      effects.membership->membership.next_id > last_id_.Next() &&
-      std::ranges::none_of(machines_, may_have_joined_twice)) {
-    FailMachine("join", node, "has a configuration that assigned node IDs up to ",
-                effects.membership->membership.next_id.value - 1,
-                ", but machines exist only for IDs up to ", last_id_);
+void Identities::CheckMembersAt(const SimNode& node, const raft::Membership& membership) {
+  Machine& machine = machines_[node.number()];
+  machine.may_have_lost_record |= node.disk().forgot_by_lying();
+  std::uint64_t members = 0;
+  for (const auto& [id, member] : membership.members) {
+    if (member.peer_address == node.addresses().peer.ToString()) {
+      ++members;
+      machine.incarnations.insert(member.incarnation);
+    }
+  }
+  machine.incarnations.erase(Incarnation());
+  // MemberAdd lists a machine before it has a directory.
+  const std::uint64_t directories = node.directory_count();
+  if (!machine.may_have_lost_record && (members > std::max<std::uint64_t>(directories, 1) ||
+                                        machine.incarnations.size() > directories)) {
+    FailMachine("join", node, "is listed as ", members, " members, and has had ",
+                machine.incarnations.size(), " incarnations, but only ", directories,
+                " data directories");
   }
 }
 
@@ -176,7 +180,7 @@ bool Identities::MayBeRefused(const SimNode& node) const {
   }
   if (flags.bootstraps()) {
     // After a wipe the cluster has bootstrapped without its new incarnation.
-    const auto machine = machines_.find(node.id());
+    const auto machine = machines_.find(node.number());
     return machine != machines_.end() && machine->second.was_wiped;
   }
   if (flags.etcd.has_value()) {
@@ -192,7 +196,7 @@ void Identities::GivenUp(const SimNode& node) {
   const Disk& disk = node.disk();
   if (node.has_started() && !node.is_repairing() && !node.has_foreign_identity() &&
       !node.disk_is_gone() && !disk.may_have_forgotten() &&
-      machines_[node.id()].corrupt_files.empty() && !node.running() &&
+      machines_[node.number()].corrupt_files.empty() && !node.running() &&
       !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&
       !disk.MayBeCorrupt("lockstep")) {
     FailMachine("storage-errors", node,
@@ -201,7 +205,7 @@ void Identities::GivenUp(const SimNode& node) {
 }
 
 void Identities::DiskEmptied(const SimNode& node) {
-  Machine& machine = machines_[node.id()];
+  Machine& machine = machines_[node.number()];
   machine.was_wiped = true;
   machine.initial.reset();
   machine.corrupt_files.clear();

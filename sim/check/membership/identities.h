@@ -1,6 +1,6 @@
 // Checks the identities with which machines start:
 //   - the initial members agree on one cluster and one initial configuration;
-//   - a machine that is added gets one ID, and keeps its incarnation;
+//   - a data directory keeps its ID and its incarnation, and is at most one member at a time;
 //   - a repair keeps the corrupt files, and gives the node a new ID and a new incarnation;
 //   - a machine is refused only for a reason, and one with intact data is not given up.
 
@@ -9,58 +9,53 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "core/raft/membership.h"
 #include "core/types.h"
 #include "sim/check/judge/judge.h"
+#include "sim/machine/node.h"
 #include "sim/machine/node_listener.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
 
-class Disk;
-
 // Listens to all machines, before the checkers that rely on their IDs.
 class Identities final : public NodeListener {
  public:
-  // REQUIRES: both outlive this.
-  Identities(const Settings& settings, const Judge& judge);
-
-  // Records that `machine`, which is about to join or be added, must get `id`.
-  void Expect(NodeId machine, NodeId id);
+  // REQUIRES: all three outlive this.
+  Identities(const Settings& settings, const Judge& judge, const Nodes& nodes);
 
   void Identified(const SimNode& node, const server::Settings& server) override;
   void FoundCorruption(const SimNode& node) override;
   void NotJoined(const SimNode& node) override;
   void Loaded(const SimNode& node, const StoredState& stored) override;
-  void Stops(const SimNode& node, bool power_cut) override;
   void GivenUp(const SimNode& node) override;
   void DiskEmptied(const SimNode& node) override;
   void EffectsTaken(const SimNode& node, const Effects& effects) override;
 
  private:
   struct Machine {
-    NodeId expected;                          // its next ID, or 0
     std::optional<raft::Membership> initial;  // set for an initial member
     std::vector<std::string> corrupt_files;   // when corruption was last found
     bool was_wiped = false;
-    // The machine's disk, if it lost power while it awaited its ID. If that disk has dropped synced writes, the record
-    // of the join may be lost, and the machine is allowed to join twice.
-    const Disk* disk_at_join = nullptr;
+    std::set<Incarnation> incarnations;  // of the members that were ever listed at its address
+    bool may_have_lost_record = false;   // a disk fault may have made it join twice
   };
 
   void CheckInitialMembership(const SimNode& node, const raft::Membership& initial);
   void CheckAdded(const SimNode& node) const;
   void CheckFilesKept(const SimNode& node) const;
+  void CheckMembersAt(const SimNode& node, const raft::Membership& membership);
   bool MayBeRefused(const SimNode& node) const;
 
   const Settings& settings_;
   const Judge& judge_;
+  const Nodes& nodes_;
   const ClusterId cluster_;
-  NodeId last_id_;  // the highest expected ID
-  std::map<NodeId, Machine> machines_;
+  std::map<NodeId, Machine> machines_;  // by number
 };
 
 }  // namespace lockstep::sim

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 
 namespace lockstep::sim {
 namespace {
@@ -75,13 +76,31 @@ void MemberResponses::Succeeded(
 }
 
 // A leader that was deposed may still respond, so any committed configuration counts.
-void MemberResponses::NotFound(NodeId id) const {
-  const auto lacks = [id](const raft::MembershipAt& each) {
-    return each.membership.Find(id) == nullptr;
+void MemberResponses::Failed(const net::CallStatus& status, NodeId id) const {
+  using Code = absl::StatusCode;
+  const auto explains = [&](const raft::Membership& members) {
+    const raft::Member* const member = members.Find(id);
+    if (status.text.ends_with("member not found")) {
+      return status.code == Code::kNotFound && member == nullptr;
+    }
+    if (absl::StrContains(status.text, "can only promote a learner member")) {
+      return status.code == Code::kFailedPrecondition && member != nullptr &&
+             member->learner == status.text.ends_with("in sync with leader");
+    }
+    if (status.text.ends_with("not enough started members")) {
+      return status.code == Code::kUnknown && members.IsVoter(id);
+    }
+    if (status.text.ends_with("unhealthy cluster") || status.text.ends_with("no leader")) {
+      return status.code == Code::kUnavailable;
+    }
+    return status.code != Code::kNotFound && status.code != Code::kInvalidArgument &&
+           status.code != Code::kInternal;
   };
-  if (judge_.committed_membership().Find(id) != nullptr &&
-      absl::c_none_of(judge_.configurations(), lacks)) {
-    Fail("reports node ", id, " as not found, but it is a member of every committed configuration");
+  if (!explains(judge_.committed_membership()) &&
+      absl::c_none_of(judge_.configurations(),
+                      [&](const raft::MembershipAt& each) { return explains(each.membership); })) {
+    Fail("is ", absl::StatusCodeToString(status.code), " (", status.text,
+         "), which no committed configuration explains");
   }
 }
 

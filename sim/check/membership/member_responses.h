@@ -10,6 +10,7 @@
 #include "core/types.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "net/transport.h"
 #include "sim/base/fail.h"
 #include "sim/check/judge/judge.h"
 
@@ -26,8 +27,8 @@ class MemberResponses {
 
   void Succeeded(const v1::MembersResponse& response) const;
   void Succeeded(const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const;
-  // Checks etcd's error "member not found".
-  void NotFound(NodeId id) const;
+  // Checks an error of etcd's API for a well-formed request about member `id`.
+  void Failed(const net::CallStatus& status, NodeId id) const;
 
  private:
   template <class... Words>

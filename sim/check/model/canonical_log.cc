@@ -12,16 +12,16 @@ constexpr Property kStateMachineSafety = "state-machine-safety";
 }  // namespace
 
 Term CanonicalLog::TermAt(Index index) const {
-  return index == Index{} ? Term{} : At(index).entry.term;
+  return index > base_.index ? At(index).entry.term : index == base_.index ? base_.term : Term{};
 }
 
 NodeId CanonicalLog::FirstToCommit(Index index) const {
-  return index == Index{} ? NodeId{} : committed_by_[index.value - 1];
+  return index <= base_.index ? NodeId{} : committed_by_[CountUpTo(index) - 1];
 }
 
 Index CanonicalLog::LastCommittedIn(Term term) const {
   const auto later = std::upper_bound(committed_in_.begin(), committed_in_.end(), term);
-  return {static_cast<std::uint64_t>(later - committed_in_.begin())};
+  return {base_.index.value + static_cast<std::uint64_t>(later - committed_in_.begin())};
 }
 
 void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, Index commit) {

@@ -15,14 +15,17 @@ namespace lockstep::sim {
 // The one log that all nodes must agree on: what was committed anywhere, in order.
 class CanonicalLog {
  public:
-  Index last_index() const { return {entries_.size()}; }
+  // Lets the log of a restored cluster begin after `base`, in place of index 0. REQUIRES: it is empty.
+  void BeginAfter(raft::LogPosition base) { base_ = base; }
+
+  Index last_index() const { return {base_.index.value + entries_.size()}; }
 
   // REQUIRES: 1 <= index <= last_index().
-  const ShadowEntry& At(Index index) const { return entries_[index.value - 1]; }
+  const ShadowEntry& At(Index index) const { return entries_[CountUpTo(index) - 1]; }
 
   // Of the payloads after `after` up to `last`. REQUIRES: after <= last <= last_index().
   std::uint64_t BytesBetween(Index after, Index last) const {
-    return bytes_[last.value] - bytes_[after.value];
+    return bytes_[CountUpTo(last)] - bytes_[CountUpTo(after)];
   }
 
   // 0 at index 0. REQUIRES: index <= last_index().
@@ -45,7 +48,12 @@ class CanonicalLog {
   void Covered(NodeId node, raft::LogPosition position) const;
 
  private:
-  std::vector<ShadowEntry> entries_;     // from index 1
+  std::uint64_t CountUpTo(Index index) const {
+    return index <= base_.index ? 0 : index.value - base_.index.value;
+  }
+
+  raft::LogPosition base_;
+  std::vector<ShadowEntry> entries_;     // after base_
   std::vector<std::uint64_t> bytes_{0};  // up to each index
   std::vector<Term> committed_in_;       // of each entry, the term in which it was decided; rising
   std::vector<NodeId> committed_by_;     // of each entry, the first

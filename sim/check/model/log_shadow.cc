@@ -15,6 +15,12 @@ std::string Words(const raft::HardState& state) {
   return Sentence("(term ", state.current_term, ", vote for ", state.voted_for, ")");
 }
 
+// A shared payload would stay in the heap of its node.
+raft::Entry WithOwnPayload(raft::Entry entry) {
+  entry.payload = Bytes::Copy(entry.payload);
+  return entry;
+}
+
 }  // namespace
 
 std::uint64_t HashOf(const raft::Entry& entry) {
@@ -28,7 +34,7 @@ std::uint64_t HashOf(const raft::Entry& entry) {
 LogShadow::LogShadow(const raft::DurableState& state)
     : hard_state_(state.hard_state), base_(state.base) {
   for (const raft::Entry& entry : state.entries) {
-    entries_.push_back({entry, HashOf(entry)});
+    entries_.push_back({WithOwnPayload(entry), HashOf(entry)});
   }
 }
 
@@ -49,7 +55,7 @@ void LogShadow::Apply(const raft::Write& write) {
     }
     for (const raft::Entry& entry : write.entries) {
       CORE_ASSERT(entry.index == last_index().Next());
-      entries_.push_back({entry, HashOf(entry)});
+      entries_.push_back({WithOwnPayload(entry), HashOf(entry)});
     }
   }
   if (write.compact_to.has_value()) {

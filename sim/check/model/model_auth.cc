@@ -319,23 +319,14 @@ ModelAuth::Error ModelAuth::Renew(const kv::Credentials& token, ClusterTime now)
   return std::nullopt;
 }
 
-std::string ModelAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const {
-  std::vector<kv::Row> stored;
-  auth.rows().AddTo(stored);
-  kv::AuthRows rows;
-  ModelAuth held{.is_enabled = auth.is_enabled(), .revision = auth.state().revision};
-  for (const kv::Row& row : stored) {
-    if (!kv::ReadAuthRow(row, rows)) {
-      return "an unreadable user or role row";
-    }
-  }
+ModelAuth ModelAuth::FromRows(const kv::AuthRows& rows) {
+  const kv::AuthRow state = rows.state.value_or(kv::AuthRow());
+  ModelAuth held{.is_enabled = state.is_enabled, .revision = state.revision};
   for (const kv::UserRow& row : rows.users) {
-    // etcd's files do not have that revision.
-    const std::uint64_t since = with_tokens_and_alarms || !users.contains(row.name)
-                                    ? row.password_revision
-                                    : users.at(row.name).password_revision;
-    held.users[row.name] = {
-        row.password_hash, row.no_password, since, {row.roles.begin(), row.roles.end()}};
+    held.users[row.name] = {row.password_hash,
+                            row.no_password,
+                            row.password_revision,
+                            {row.roles.begin(), row.roles.end()}};
   }
   for (const kv::RoleRow& row : rows.roles) {
     held.roles[row.name] = row.permissions;
@@ -349,6 +340,24 @@ std::string ModelAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and
   }
   for (const kv::AlarmRow& row : rows.alarms) {
     held.alarms.insert(row.alarm);
+  }
+  return held;
+}
+
+std::string ModelAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const {
+  std::vector<kv::Row> stored;
+  auth.rows().AddTo(stored);
+  kv::AuthRows rows;
+  for (const kv::Row& row : stored) {
+    if (!kv::ReadAuthRow(row, rows)) {
+      return "an unreadable user or role row";
+    }
+  }
+  ModelAuth held = FromRows(rows);
+  for (auto& [name, user] : held.users) {
+    if (!with_tokens_and_alarms && users.contains(name)) {
+      user.password_revision = users.at(name).password_revision;  // etcd's files do not have it
+    }
   }
   if (held.tokens != (with_tokens_and_alarms ? tokens : decltype(tokens)()) ||
       held.alarms != (with_tokens_and_alarms ? alarms : decltype(alarms)())) {

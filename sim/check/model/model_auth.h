@@ -47,6 +47,8 @@ struct ModelAuth {
   };
   using Error = std::optional<kv::CommandError>;
 
+  static ModelAuth FromRows(const kv::AuthRows& rows);
+
   // Returns "" if the credentials identify no user.
   std::string NameOf(const kv::Credentials& sender) const;
   bool IsRoot(const kv::Credentials& sender) const;

@@ -53,7 +53,7 @@ kv::TransactionResult ModelMachine::Apply(const std::string& command, Index inde
   }
   store.Execute(transaction);
   if (!effect.response.has_value()) {
-    instance_ = Load(store, store.revision());
+    Reload(store);
   }
   return ResultAt(store.revision(), effect.response);
 }

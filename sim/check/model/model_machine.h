@@ -27,6 +27,9 @@ class ModelMachine {
 
   bool IsRow(const std::string& key) const { return key.starts_with(RowPrefixOf(type_.name)); }
 
+  // Continues from the current rows of `store`.
+  void Reload(const ModelStore& store) { instance_ = Load(store, store.revision()); }
+
   // Executes the committed entry at `index`.
   kv::TransactionResult Apply(const std::string& command, Index index, ModelStore& store);
   kv::TransactionResult Query(const std::string& query, const ModelStore& store,

@@ -68,6 +68,20 @@ bool ModelStore::IsIn(const std::string& key, const kv::KeyRange& range) {
   return key >= range.key && (range.end == kv::kNoEnd || key < range.end);
 }
 
+void ModelStore::BeginWith(const kv::Contents& contents, Revision revision) {
+  for (const kv::KeyRow& row : contents.keys) {
+    next_ = row.id;
+    Add(row.key_value.key,
+        row.key_value.version == 0 ? std::nullopt : std::optional(row.key_value));
+  }
+  for (const kv::LeaseRow& row : contents.leases) {
+    leases_[row.lease] = {row.time_to_live, row.renewed, row.number};
+  }
+  revision_ = revision;
+  keeps_history_ = contents.history.has_value();
+  compacted_ = contents.history.value_or(kv::HistoryRow()).compacted;
+}
+
 void ModelStore::KeepHistory() {
   if (!std::exchange(keeps_history_, true) && revision_ > Revision{1}) {
     history_start_ = revision_;

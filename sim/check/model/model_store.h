@@ -16,6 +16,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/format/tables.h"
 #include "core/kv/types.h"
 #include "core/types.h"
 
@@ -35,6 +36,8 @@ class ModelStore {
   };
   using Keys = std::map<std::string, kv::KeyValue>;
 
+  // Begins with the keys, history and leases of a restored cluster. REQUIRES: nothing was executed.
+  void BeginWith(const kv::Contents& contents, Revision revision);
   // Enables reads of earlier revisions from now on, until they are compacted.
   void KeepHistory();
   void SetClusterVersion(std::uint32_t cluster_version) { cluster_version_ = cluster_version; }

@@ -35,8 +35,39 @@ std::string IdentityOf(const kv::Command& command) {
 
 }  // namespace
 
+void Reference::BeginWith(const kv::Image& image) {
+  std::string error;
+  const std::optional<kv::Contents> contents = kv::ReadRows(image.rows, &error);
+  CORE_ASSERT(contents.has_value() && last_index() == Index());
+  base_ = image.summary.applied_index;
+  now_ = image.summary.time;
+  store_.SetClusterVersion(image.membership.membership.rules);
+  store_.BeginWith(*contents, image.summary.revision);
+  SetClusterVersion(image.membership.membership.rules);
+  auth_history_[base_] = auth_ = ModelAuth::FromRows(contents->auth);
+  for (const auto& [id, lease] : store_.leases()) {
+    lease_history_[id][base_] = lease;
+  }
+  revisions_ = {store_.revision()};
+  scalars_ = {{now_, store_.compacted(), cluster_version_}};
+  if (machine_.has_value()) {
+    machine_->Reload(store_);
+  }
+}
+
+void Reference::SetClusterVersion(std::uint32_t version) {
+  if (version != cluster_version_) {
+    sessions_.SetClusterVersion(version);
+  }
+  cluster_version_ = version;
+  store_.SetClusterVersion(cluster_version_);
+  if (cluster_version_ >= raft::kRulesWithHistory) {
+    store_.KeepHistory();
+  }
+}
+
 void Reference::Apply(const raft::Entry& entry) {
-  CORE_ASSERT(entry.index.value == results_.size());
+  CORE_ASSERT(entry.index == last_index().Next());
   now_ = entry.time;
   // Expiries precede the entry, whatever its kind.
   sessions_.Advance(now_);
@@ -50,14 +81,7 @@ void Reference::Apply(const raft::Entry& entry) {
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
     CORE_ASSERT(membership.has_value());
-    if (membership->rules != cluster_version_) {
-      sessions_.SetClusterVersion(membership->rules);
-    }
-    cluster_version_ = membership->rules;
-    store_.SetClusterVersion(cluster_version_);
-    if (cluster_version_ >= raft::kRulesWithHistory) {
-      store_.KeepHistory();
-    }
+    SetClusterVersion(membership->rules);
   } else if (entry.kind == raft::EntryKind::kCommand) {
     const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view(), &sender_);
     if (!command.has_value() || kv::VersionOf(*command) > cluster_version_ ||

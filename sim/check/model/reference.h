@@ -40,6 +40,12 @@ class Reference {
   bool has_machine() const { return machine_.has_value(); }
   const ModelMachine& machine() const { return *machine_; }
 
+  // Begins with the data of a restored or recovered cluster, which has no sessions. To be called before the first entry,
+  // and after Host().
+  void BeginWith(const kv::Image& image);
+  // The index of that data, or 0.
+  Index base() const { return base_; }
+
   // Executes the next committed entry. REQUIRES: entry.index follows the last one.
   void Apply(const raft::Entry& entry);
 
@@ -50,10 +56,12 @@ class Reference {
   // Every auth state so far, by the index of the entry that produced it.
   const std::map<Index, ModelAuth>& auth_history() const { return auth_history_; }
   Revision revision() const { return store_.revision(); }
-  Index last_index() const { return {results_.size() - 1}; }
+  Index last_index() const { return {base_.value + results_.size() - 1}; }
 
   // Return the revision, and a key (nullopt if absent), after the entry at `index`. REQUIRES: `index` was applied.
-  Revision RevisionAt(Index index) const { return revisions_[index.value]; }
+  Revision RevisionAt(Index index) const {
+    return index < base_ ? Revision{1} : revisions_[PositionOf(index)];
+  }
   std::optional<kv::KeyValue> At(const std::string& key, Index index) const {
     return store_.Find(key, RevisionAt(index));
   }
@@ -67,14 +75,14 @@ class Reference {
     Revision compacted;
     std::uint32_t cluster_version = 1;
   };
-  const Scalars& ScalarsAt(Index index) const { return scalars_[index.value]; }
+  const Scalars& ScalarsAt(Index index) const { return scalars_[PositionOf(index)]; }
   // For each lease, its state after each grant and renewal, and nullopt after a revocation. Expiries are not listed.
   using LeaseHistory = std::map<LeaseId, std::map<Index, std::optional<ModelStore::Lease>>>;
   const LeaseHistory& lease_history() const { return lease_history_; }
 
   // The result of the entry at `index`; nullopt for a no-op. REQUIRES: `index` was applied.
   const std::optional<kv::CommandResult>& ResultAt(Index index) const {
-    return results_[index.value];
+    return results_[PositionOf(index)];
   }
 
   // The user who sent the entry at `index`, and the revision after the leases that it let expire.
@@ -82,7 +90,7 @@ class Reference {
     std::string user;
     Revision revision_after_expiries;
   };
-  const Sender& SenderAt(Index index) const { return senders_[index.value - 1]; }
+  const Sender& SenderAt(Index index) const { return senders_[PositionOf(index) - 1]; }
 
   // The one execution of this sequence of this session. Null if it was not executed.
   struct Execution {
@@ -106,6 +114,8 @@ class Reference {
   std::uint64_t replays() const { return sessions_.replays(); }
 
  private:
+  std::uint64_t PositionOf(Index index) const { return index.value - base_.value; }
+  void SetClusterVersion(std::uint32_t version);
   kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
   void RecordLease(const kv::Command& command, const kv::CommandResult& result, Index index);
   kv::CommandResult Invoke(const kv::Invocation& invocation, Index index);
@@ -113,6 +123,7 @@ class Reference {
   kv::CommandResult Execute(const kv::Command& command, Index index);
   kv::CommandResult ExecuteOnce(const kv::Transact& command, Index index);
 
+  Index base_;
   std::uint32_t cluster_version_ = 1;
   ClusterTime now_;  // the time of the last entry
   ModelStore store_;
@@ -124,11 +135,11 @@ class Reference {
   std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;
   std::vector<Sender> senders_;
-  std::vector<Scalars> scalars_{{{}, {}, 1}};  // by index
+  std::vector<Scalars> scalars_{{{}, {}, 1}};  // by PositionOf()
   LeaseHistory lease_history_;
 
-  std::vector<Revision> revisions_{Revision{1}};  // after each entry, by index
-  std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by index
+  std::vector<Revision> revisions_{Revision{1}};  // after each entry, by PositionOf()
+  std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by PositionOf()
   std::map<std::pair<SessionId, std::uint64_t>, Execution> executed_;
   std::map<std::string, std::vector<Index>> by_command_;  // for EntriesWith()
 };

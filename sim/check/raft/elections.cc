@@ -191,11 +191,18 @@ class CampaignChecker : public Checker {
     if (!IsAddressedTo(node, message)) {
       return;
     }
+    // Unlike the emptied machines of a drill, that of `start-anew` cannot bootstrap a second cluster.
+    if (node.has_foreign_identity() &&
+        !(IsInModel(message.from) && HasFault(context_.plan, FaultKind::kWipeAndStartFresh))) {
+      return;  // they may have different histories, and then ignore each other
+    }
+    const bool may_ignore =
+        IsForeign(node, message) || (!node.has_foreign_identity() && HasForeignEnd(node, message));
     if (const auto* vote = std::get_if<raft::RequestVote>(&message.body)) {
       const bool hears =
           heard_.has_value() && node.LocalTime() < heard_->latest + raft.config().election_timeout;
       if (!vote->pre_vote && (!hears || vote->transfer) && raft.current_term() < message.term &&
-          !led_ && !IsForeign(node, message) && !LacksOrigin(node, message) && !raft.expelled()) {
+          !led_ && !may_ignore && !LacksOrigin(node, message) && !raft.expelled()) {
         Fail("voting", node, "stayed in term ", raft.current_term(),
              " after a vote request for term ", message.term, ", but must adopt that term because ",
              vote->transfer ? "the request is for a leadership transfer"
@@ -205,7 +212,7 @@ class CampaignChecker : public Checker {
                 std::holds_alternative<raft::InstallSnapshot>(message.body)) &&
                message.term == raft.current_term() &&
                // A node that waits for a bootstrap does not vote, but may follow a leader.
-               (!IsForeign(node, message) ||
+               (!may_ignore ||
                 (raft.leader() == message.from && !IsRemovedOrReplaced(node, message)))) {
       Hear(node, message.from);
     }
@@ -240,6 +247,11 @@ class CampaignChecker : public Checker {
     NodeId leader;   // 0 after a vote
     Duration timeout;
   };
+
+  bool IsInModel(NodeId id) const {
+    const SimNode* const node = FindNode(context_.nodes, id);
+    return node != nullptr && !node->has_foreign_identity();
+  }
 
   void Hear(const SimNode& node, NodeId leader) {
     heard_ =

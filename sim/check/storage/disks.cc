@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <filesystem>
 #include <map>
 #include <optional>
 #include <set>
@@ -96,10 +97,10 @@ class SpaceChecker : public Checker {
     }
     state_.short_in[message.from] = reply->short_of_space ? message.term : Term();
     const raft::Progress* const progress = SenderProgress(node, message);
+    const SimNode* const follower = FindNode(context_.nodes, message.from);
     // Responses may be reordered, and a follower may wait until it has somewhat more than the reserve.
-    const bool is_falsely_full =
-        progress != nullptr && progress->short_of_space() &&
-        context_.nodes[message.from.value - 1]->disk().room() == Disk::kPlenty;
+    const bool is_falsely_full = progress != nullptr && progress->short_of_space() &&
+                                 follower != nullptr && follower->disk().room() == Disk::kPlenty;
     SimTime& since = state_.falsely_full.try_emplace(message.from, node.now()).first->second;
     since = is_falsely_full && context_.fault_free.HasLasted(node.now() - since, node.now())
                 ? since
@@ -172,7 +173,69 @@ class SpaceChecker : public Checker {
   Index last_;  // the log's last index before the request
 };
 
-constexpr char kLogFileName[] = "log.db-entries";
+// kv/refusals.cc accepts a refusal for lack of space only after a report of it. This traces each report back to the plan:
+// a node's own to a limit of its machine, and what a leader counts to a response that the network has delivered.
+class ShortageChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void DiskSpaceArrives(const SimNode&, const DiskSpace& space) override {
+    state_.is_limited = space.free_bytes != Disk::kPlenty ||
+                        context_.settings.data_bytes_max != 0 ||
+                        context_.settings.memory_bytes != 0;
+    state_.was_limited |= state_.is_limited;
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kShortOfSpace ||
+          event.kind == raft::Event::Kind::kHasSpace) {
+        state_.reports = event.kind == raft::Event::Kind::kShortOfSpace;
+      }
+    }
+    if (state_.reports && !state_.is_limited) {
+      Fail("disk-space", node, "reports a lack of space, but nothing limits its disk or its data");
+    }
+  }
+
+  // A response may have waited for the disk since the limit ended.
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (ReportsShortage(message) && !state_.was_limited) {
+      Fail("disk-space", node, "reports a lack of space to node ", message.to,
+           ", but never had a limit");
+    }
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (ReportsShortage(message)) {
+      state_.delivered.emplace(message.from, message.term);
+    }
+    const raft::Progress* const progress = RaftOf(node).progress(message.from);
+    if (progress != nullptr && progress->short_of_space() &&
+        !state_.delivered.contains({message.from, RaftOf(node).current_term()})) {
+      Fail("disk-space", node, "treats the disk of node ", message.from,
+           " as full, but got no such report in its term");
+    }
+  }
+
+ private:
+  static bool ReportsShortage(const raft::Message& message) {
+    const auto* const reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+    return reply != nullptr && reply->short_of_space;
+  }
+
+  struct State {
+    bool is_limited = false;  // at the last measurement
+    bool was_limited = false;
+    bool reports = false;
+    std::set<std::pair<NodeId, Term>> delivered;  // the reports of peers
+  };
+  State state_;
+};
+
+constexpr char kLogFileName[] = "/log.db-entries";
 constexpr std::uint64_t kBlockBytes = 512;
 
 // Overestimates the headers.
@@ -187,8 +250,8 @@ std::uint64_t BlocksFor(std::span<const raft::Write> writes) {
 }
 
 std::uint64_t FileBlocks(const SimNode& node) {
-  return node.disk().Exists(kLogFileName) ? node.disk().Content(kLogFileName).size() / kBlockBytes
-                                          : 0;
+  const std::string path = node.flags().data_dir + kLogFileName;
+  return node.disk().Exists(path) ? node.disk().Content(path).size() / kBlockBytes : 0;
 }
 
 // The log file reuses the space of compacted or reset entries, so it grows only with the peak of live entries.
@@ -276,6 +339,7 @@ class ValueFileChecker : public Checker {
 
   void Started(const SimNode& node) override {
     totals_.clear();
+    directory_ = (std::filesystem::path(node.flags().data_dir) / "").relative_path();
     files_ = Measure(node.disk());
   }
 
@@ -322,7 +386,10 @@ class ValueFileChecker : public Checker {
     std::set<std::uint32_t> files;
     std::uint64_t total = 0;
     for (const std::string& name : disk.List()) {
-      if (const std::optional<std::uint32_t> number = storage::ValueFileNumber(name)) {
+      if (!name.starts_with(directory_)) {
+        continue;
+      }
+      if (const auto number = storage::ValueFileNumber(name.substr(directory_.size()))) {
         files.insert(*number);
         total += disk.Content(name).size();
       }
@@ -345,6 +412,7 @@ class ValueFileChecker : public Checker {
     }
   }
 
+  std::string directory_;  // the prefix of the node's files in Disk::List()
   std::set<std::uint32_t> files_;
   std::set<std::uint64_t> totals_;  // since the start, because a measurement may arrive late
   std::uint64_t name_changes_ = 0;
@@ -356,6 +424,7 @@ void Checkers::AddDiskCheckers() {
   AddToEach<ScrubChecker>();
   AddToEach<StorageErrorChecker>();
   AddToEach<SpaceChecker>();
+  AddToEach<ShortageChecker>();
   AddToEach<LogFileChecker>();
   AddToEach<ValueFileChecker>();
 }

@@ -200,6 +200,12 @@ class CompactionChecker : public Checker {
         !IsAddressedTo(node, message)) {
       return;
     }
+    // The leader ignores the responses of a member that is outdated, or of a machine that has taken a member's ID.
+    if (message.rules_known < RaftOf(node).membership().membership.rules ||
+        HasForeignEnd(node, message)) {
+      followers_[message.from].live_until = before_.followers[message.from].live_until = {};
+      return;
+    }
     Follower& follower = followers_[message.from];
     if (chunk != nullptr || append->success) {
       follower.match = std::max(follower.match, chunk != nullptr ? chunk->match : append->match);
@@ -255,13 +261,10 @@ class CompactionChecker : public Checker {
   };
   using Followers = std::map<NodeId, Follower>;
 
-  // The leader ignores the responses of a member that is outdated, or of a machine that has taken a member's ID.
-  bool KnowsFollowers() const { return context_.settings.upgrade == 0 && !judge_.WasAnother(); }
-
   // At a checkpoint that all followers have reached, a snapshot must not retain the log any longer.
   void CheckViewIsNeeded(const SimNode& node, const Effects& effects) const {
     const raft::Node& raft = RaftOf(node);
-    if (!before_.view || raft.keeps_log_after() != before_.view || !KnowsFollowers()) {
+    if (!before_.view || raft.keeps_log_after() != before_.view) {
       return;
     }
     for (const raft::Event& event : effects.events) {
@@ -300,7 +303,7 @@ class CompactionChecker : public Checker {
     }
     constexpr std::uint64_t kEntryOverheadBytes = 128;
     bytes += kEntryOverheadBytes * (raft.log().last_index().value - before_.base.value);
-    if (bytes > config.snapshot_log_bytes_max || !KnowsFollowers()) {
+    if (bytes > config.snapshot_log_bytes_max) {
       return;
     }
     for (const auto& [id, follower] : before_.followers) {

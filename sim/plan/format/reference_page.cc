@@ -61,7 +61,7 @@ starts a comment. The lines after the first may come in any order.
 constexpr char kFaults[] = R"(
 ## Faults
 
-All fields of a fault are required. `node=leader` is the node that leads at that moment, `group` is a list of nodes, and
+All fields of a fault are required. `node` is a machine, whatever its node ID. `node=leader` is the one that leads at that moment, `group` is a list of machines, and
 `for` is how long the fault lasts or the node stays down. With `when=PROBE` the fault waits until that [probe](#probes) is
 next counted; with `where=PROBE` it also targets the node that counts it. With `for=forever`, a `crash`, `pause`, `isolate`,
 `one-way`, `cut-link` or `disk-stall` [outlasts the fault phase](model.md#phases-of-a-run), and a `slow-disk` lasts until

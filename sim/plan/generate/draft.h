@@ -56,6 +56,8 @@ enum Stream : std::uint64_t {
   kStalls,
   kFaults = 100,  // plus the kind
   kFocus = 1000,
+  kSaturated = 2000,
+  kSpilledLog,
 };
 
 struct Draft : Plan {
@@ -92,6 +94,9 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan);
 
 // Makes a plan that has only its settings a focused one. This may change the number of nodes.
 void DrawFocus(Random random, Draft& plan);
+
+// Replaces the settings of such a plan with those of finite machines, and gives it a saturated phase.
+void DrawSaturated(Random random, Draft& plan);
 
 // Adds combinations of faults, and specializes some plans for one feature.
 void AddScenarios(const Random& seed, Draft& plan);

@@ -429,9 +429,14 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
       !plan.is_benchmark && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
   const std::int64_t density = plan.is_dense ? kFaultRateFactor : 1;
   plan.settings = DrawSettings(parent, benchmark, plan.is_dense);
+  if (Random spill = parent.Child(kSpilledLog); !plan.is_benchmark) {
+    plan.settings.spills_log = Pick(spill, {0, 1, 1, 2});
+  }
   Random focus = parent.Child(kFocus);
   const bool is_focused = plan.is_dense && budget == Budget::kWithin && focus.Chance(1, 4);
-  if (is_focused) {
+  if (Random saturated = parent.Child(kSaturated); is_focused && saturated.Chance(1, 5)) {
+    DrawSaturated(saturated, plan);
+  } else if (is_focused) {
     DrawFocus(focus, plan);
   }
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));

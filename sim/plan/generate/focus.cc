@@ -79,7 +79,7 @@ class Focus {
 
   void KeepNoLog() {
     settings_.checkpoint_entries = 1;
-    settings_.entries_retained = settings_.snapshot_log_bytes_max = 0;
+    settings_.entries_retained = settings_.snapshot_log_bytes_max = settings_.spills_log = 0;
   }
 
   void SnapshotsUnderReaders() {
@@ -210,14 +210,14 @@ class Focus {
 
   // The successor loses its volume before it is a voter.
   void VolumeLostTwice() {
-    settings_.nodes = 5;
-    settings_.spares = 2;
+    settings_.nodes = 3;
     settings_.repair = 1;
-    plan_.Add(kLoseVolume, 6 * timeout_, AnyNode(), timeout_);
+    const std::uint64_t node = AnyNode();
+    plan_.Add(kLoseVolume, 6 * timeout_, node, timeout_);
     const std::int64_t again_us = Time(8, 12) + 4'000'000;
     settings_.fault_phase_us += 4'000'000;
-    plan_.Add(kSlowDisk, 0, 4, again_us).amount = 4'000'000;
-    plan_.Add(kLoseVolume, again_us, 4, timeout_);
+    plan_.Add(kSlowDisk, 6 * timeout_, node, again_us - 6 * timeout_).amount = 4'000'000;
+    plan_.Add(kLoseVolume, again_us, node, timeout_);
     Load({Action::kPut}, 40);
   }
 

@@ -1,8 +1,10 @@
 // Generates how machines become members, and the faults that hit them meanwhile.
 
 #include <algorithm>
+#include <set>
 
 #include "sim/base/pick.h"
+#include "sim/faults/faults.h"
 #include "sim/plan/generate/draft.h"
 
 namespace lockstep::sim::generate {
@@ -15,7 +17,8 @@ enum MembershipStream : std::uint64_t {
   kRepairs,
   kMoves,
   kLostVolumes,
-  kBackups
+  kBackups,
+  kJoinAccidents
 };
 
 // The approximate number of disk changes until a machine has joined.
@@ -39,6 +42,10 @@ void DisturbBootstrap(Random random, Draft& plan) {
       CrashInStart(node, at_us, random, plan);
     } else if (kind == 2 && !plan.victims.empty()) {
       plan.Add(kWipe, at_us, plan.victims[node % plan.victims.size()], lasts_us);
+    } else if (kind == 5 && lasts_us % 4 == 0 && !plan.victims.empty()) {
+      const std::uint64_t victim = plan.victims[node % plan.victims.size()];
+      plan.Add(kBitRot, at_us, victim).amount = random.Child(node).Between(0, 999'999);
+      plan.Add(kCrash, at_us, victim, lasts_us);
     } else if (kind == 3 && initial_members > 1) {
       plan.Add(kIsolate, at_us, node, lasts_us);
     } else {
@@ -56,10 +63,45 @@ void DisturbJoins(Random random, Draft& plan) {
   }
 }
 
+// Wipes, corrupts or removes a machine soon after it begins to join, or lets the next one join beside it.
+void AddJoinAccidents(Random random, Draft& plan) {
+  using enum FaultKind;
+  const Settings& settings = plan.settings;
+  std::int64_t at_us = settings.fault_phase_us;
+  for (const Fault& fault : plan.faults) {
+    if (fault.kind == kJoin || fault.kind == kReplace) {
+      at_us = std::min(at_us, fault.at.ns / 1000);
+    }
+  }
+  at_us += random.Between(1, Pick(random, {5'000, settings.election_timeout_us}));
+  if (settings.spares == 0 || at_us >= settings.fault_phase_us) {
+    return;
+  }
+  const std::uint64_t spare = InitialMemberCount(settings) + 1;
+  // The machine may be a voter already, so the others must be a quorum without it.
+  std::set<std::uint64_t> lost = {spare};
+  for (const Fault& fault : plan.faults) {
+    if (RowOf(fault.kind).corrupts_files) {
+      lost.insert(fault.node);
+    }
+  }
+  const bool may_be_lost = lost.size() <= Minority(settings);
+  const std::uint64_t kind = random.Below(6);
+  if (kind == 0 && may_be_lost) {
+    plan.Add(kWipe, at_us, spare, random.Between(1, settings.election_timeout_us));
+  } else if (kind == 1 && may_be_lost) {
+    plan.Add(kBitRot, at_us, spare).amount = random.Between(0, 999'999);
+    plan.Add(kCrash, at_us, spare, random.Between(1, settings.election_timeout_us));
+  } else if (kind == 2) {
+    plan.Add(kLeave, at_us, spare);
+  } else if (kind == 3) {
+    plan.Add(kJoin, at_us, 1);
+  }
+}
+
 void CauseRepairs(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
-  if (settings.repair == 0 || settings.spares == 0 || plan.victims.empty() ||
-      !random.Chance(1, 2)) {
+  if (settings.repair == 0 || plan.victims.empty() || !random.Chance(1, 2)) {
     return;
   }
   const std::uint64_t node = plan.victims[random.Below(plan.victims.size())];
@@ -76,8 +118,7 @@ void CauseRepairs(Random random, Draft& plan) {
 
 void LoseVolumes(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
-  if (settings.repair == 0 || settings.spares == 0 || plan.victims.empty() ||
-      !random.Chance(1, 2)) {
+  if (settings.repair == 0 || plan.victims.empty() || !random.Chance(1, 2)) {
     return;
   }
   const std::uint64_t node = plan.victims[random.Below(plan.victims.size())];
@@ -88,11 +129,11 @@ void LoseVolumes(Random random, Draft& plan) {
     CrashInStart(node, at_us + lasts_us / 2, random, plan);
   }
   if (random.Chance(1, 2)) {
-    // The node's successor loses its volume too, perhaps before it is a voter.
+    // The machine loses its new volume too, perhaps before it is a voter.
     const std::int64_t again_us =
         at_us + lasts_us + random.Between(0, 3 * settings.election_timeout_us);
-    plan.Add(FaultKind::kLoseVolume, std::min(again_us, settings.fault_phase_us - 1),
-             InitialMemberCount(settings) + 1, lasts_us);
+    plan.Add(FaultKind::kLoseVolume, std::min(again_us, settings.fault_phase_us - 1), node,
+             lasts_us);
   }
 }
 
@@ -119,17 +160,19 @@ void DrawMembership(Random random, Draft& plan) {
   if (settings.bootstrap == kBootstrapAsEtcd) {
     settings.node_tasks = 1;
   }
-  // A node whose disk loses its join record would get the ID of a second spare.
-  if (!runs_standalone && !HasFault(plan, FaultKind::kLyingDisk)) {
+  if (!runs_standalone) {
     LoseVolumes(random.Child(kLostVolumes), plan);
   }
+  AddJoinAccidents(random.Child(kJoinAccidents), plan);
   if (Random backups = random.Child(kBackups); settings.node_tasks != 0 && backups.Chance(1, 4)) {
     settings.backup_interval_us = settings.election_timeout_us * Pick(backups, {3, 10});
   }
   if (Random moves = random.Child(kMoves); !runs_standalone && moves.Chance(1, 10)) {
     settings.node_tasks = 1;
-    const std::uint64_t node = moves.Below(plan.nodes() + 1);
-    plan.Add(FaultKind::kMove, moves.Between(0, settings.fault_phase_us - 1), node);
+    do {
+      const std::uint64_t node = moves.Below(plan.nodes() + 1);
+      plan.Add(FaultKind::kMove, moves.Between(0, settings.fault_phase_us - 1), node);
+    } while (moves.Chance(1, 2));
   }
 }
 

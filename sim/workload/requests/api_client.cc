@@ -44,9 +44,9 @@ void CheckResponder(const User& user, const CallStart& start,
   }
   const google::protobuf::Message& header = response.GetReflection()->GetMessage(response, field);
   const auto check = [&](std::uint64_t member, std::uint64_t cluster, std::uint64_t term) {
-    user.Require(user.MustProgress(start)
-                     ? member == start.member.value && user.NamesMember(member, cluster, term)
-                     : member != 0 && cluster != 0,
+    user.Require(user.MustProgress(start) ? member == user.node(start.member).id().value &&
+                                                user.NamesMember(member, cluster, term)
+                                          : member != 0 && cluster != 0,
                  "response-format", start, "the header has another member, cluster or term",
                  header);
   };
@@ -70,7 +70,7 @@ const SimNode& HealthyLeader(const User& user, const CallStart& start) {
   }
   user.Fail("stable-leader",
             absl::StrCat("called node ", start.member.value,
-                         " in the liveness phase, but nobody leads its term ", term.value));
+                         " in the liveness phase, but no node is the leader of term ", term.value));
 }
 
 void CheckRedirect(const User& user, const CallStart& start, const net::CallStatus& status) {
@@ -220,7 +220,7 @@ void ApiClient::Check(const CallStart& start, const net::CallStatus& status, Api
   const ApiError error = call.errors.front();
   call.sender = credentials_;
   call.first = start.index;
-  call.member = start.member;
+  call.member = member.id();
   if (user_.MustProgress(start)) {
     call.leader = HealthyLeader(user_, start).id();
     call.members = &judge.committed_membership();
@@ -251,8 +251,9 @@ void ApiClient::CheckUnexplained(const CallStart& start, const net::CallStatus& 
   if (IsUnavailable(error) || error == ApiError::kNoSpace) {
     // To check a permission, a member may need a leader. One that has joined cannot know that authentication is
     // disabled until it has applied the entry that added it.
-    const bool may_check =
-        user_.settings().auth != 0 || start.member.value > InitialMemberCount(user_.settings());
+    const bool may_check = user_.settings().auth != 0 ||
+                           start.member.value > InitialMemberCount(user_.settings()) ||
+                           user_.node(start.member).id() != start.member;
     user_.Require(!verdict.is_local || may_check || error == ApiError::kTransport, "health-report",
                   start, "it needs no other member, but responds \"" + status.text + "\" to",
                   call.request);

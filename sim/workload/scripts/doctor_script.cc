@@ -66,13 +66,13 @@ class DoctorCheck {
       }
     }
     if (const NodeId other = user.DrawMember(); other != start_.member && user.OneIn(3)) {
-      blocked_ = other;
+      blocked_ = user.node(other).id();
     }
   }
 
   void Run() {
     net::ClientOptions options;
-    options.endpoints = {AddressOf(start_.member)};
+    options.endpoints = {user_.node(start_.member).addresses().client.ToString()};
     options.attempt_timeout = options.connect_timeout = user_.election_timeout() * 4;
     const std::unique_ptr<net::Client> client =
         *net::Client::Create(options, &user_.process,
@@ -98,7 +98,8 @@ class DoctorCheck {
   }
 
  private:
-  std::string AddressOf(NodeId id) const { return user_.node(id).addresses().client.ToString(); }
+  const SimNode* Find(NodeId id) const { return FindNode(user_.world.nodes, id); }
+  std::string AddressOf(NodeId id) const { return Find(id)->addresses().client.ToString(); }
 
   bool Has(const ctl::FindingKind& kind, NodeId node = {}) const {
     return std::ranges::any_of(diagnosis_.findings, [&](const ctl::Finding& each) {
@@ -120,8 +121,8 @@ class DoctorCheck {
   }
 
   bool WasDownThroughout(NodeId id) const {
-    return id.value <= user_.world.nodes.size() && !user_.node(id).has_process() &&
-           down_at_start_.contains({id, user_.node(id).restart_count()});
+    return Find(id) != nullptr && !Find(id)->has_process() &&
+           down_at_start_.contains({id, Find(id)->restart_count()});
   }
 
   // A member may have a stale list, or one that is not committed.
@@ -198,11 +199,11 @@ class DoctorCheck {
 
   bool IsSettled() const {
     const auto is_at_its_address = [this](const auto& each) {
-      return each.first.value <= user_.world.nodes.size() && !user_.node(each.first).has_moved() &&
+      return Find(each.first) != nullptr && !Find(each.first)->has_moved() &&
              server::ClientAddressIn(each.second.client_address) == AddressOf(each.first);
     };
     const auto agrees = [this](const auto& each) {
-      return user_.node(each.first).replica().node().membership().membership == membership_;
+      return Find(each.first)->replica().node().membership().membership == membership_;
     };
     const auto& members = membership_.members;
     return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
@@ -224,7 +225,7 @@ class DoctorCheck {
     }
     if (kind == &findings::kMemberLagging) {
       return judge_.canonical().last_index() != committed_ ||
-             user_.node({finding.node}).replica().machine().applied_index() < committed_;
+             Find({finding.node})->replica().machine().applied_index() < committed_;
     }
     if (kind == &findings::kSlowDisk || kind == &findings::kDiskStalled) {
       return !user_.world.plan.faults.empty() ||
@@ -233,12 +234,12 @@ class DoctorCheck {
     }
     if (kind == &findings::kDiskFilling || kind == &findings::kQuotaFilling ||
         kind == &findings::kMemoryFilling || kind == &findings::kNoSpace) {
-      const SimNode& node = user_.node({finding.node});
+      const SimNode& node = *Find({finding.node});
       return node.config().data_bytes_max != 0 || node.config().index_bytes_max != 0 ||
              node.disk().room() < 4 * node.config().disk_reserve_bytes;
     }
     if (kind == &findings::kNoSnapshotSpace) {
-      return user_.node({finding.node}).disk().room() != Disk::kPlenty;  // a fault limits the disk
+      return Find({finding.node})->disk().room() != Disk::kPlenty;  // a fault limits the disk
     }
     if (kind == &findings::kSettingMismatch) {
       return settings.own_limits != 0 || settings.lease_reads == 2 || settings.upgrade != 0;
@@ -250,7 +251,7 @@ class DoctorCheck {
       return HasAction(user_.world.plan, ClientAction::kAlarm);
     }
     if (kind == &findings::kBackupFailing || kind == &findings::kBackupOverdue) {
-      return !user_.node({finding.node}).flags().backup_dir.empty();
+      return !Find({finding.node})->flags().backup_dir.empty();
     }
     // A member remembers a node of another cluster for a minute.
     return kind == &findings::kMemberTrouble;
@@ -270,7 +271,7 @@ class DoctorCheck {
     const v1::StatusResponse* const view = diagnosis_.survey.View();
     if (user_.settings().auth == 2 && view != nullptr && !view->replaying() &&
         membership_.Find({view->node_id()}) != nullptr) {
-      const kv::Machine& machine = user_.node({view->node_id()}).replica().machine();
+      const kv::Machine& machine = Find({view->node_id()})->replica().machine();
       Expect(Has(findings::kPeerAuthMissing) || !machine.auth().is_enabled() ||
                  machine.applied_index().value != view->applied_index(),
              "authentication is enabled without peer certificates");

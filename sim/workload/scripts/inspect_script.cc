@@ -68,7 +68,8 @@ bool HasInspected(const User& user, const Called<Response>& called,
                           is_overloaded ? ApiError::kTooManyRequests : ApiError::kTimedOut,
                           request);
   }
-  return called.ok() && !user.world.judge.WasAnother() && !user.world.judge.promises_are_void();
+  return called.ok() && !user.node(called.start.member).has_foreign_identity() &&
+         !user.world.judge.promises_are_void();
 }
 
 void CheckUsage(User& user) {

@@ -51,7 +51,7 @@ class Administrator {
         "Status", "", [&] { return client().Status(member.addresses().client.ToString()); },
         {.needs_route = true});
     Expect(status.unknown() == nullptr, "a status request has an unknown outcome");
-    if (status.done() && !user_.world.judge.WasAnother()) {
+    if (status.done() && !member.has_foreign_identity()) {
       const v1::StatusResponse& reported = status.value();
       const Reference& reference = user_.world.judge.reference();
       Expect(reported.applied_index() <= reported.commit_index() &&

@@ -85,7 +85,7 @@ void EraseSecret(User& user) {
   const bool had_compacted = has_compacted();
   const auto called = defragment();
   if (!called.ok() || !(had_compacted || user.MustProgress(called.start)) || !node.running() ||
-      node.restart_count() != called.start.restart_count || user.world.judge.WasAnother()) {
+      node.restart_count() != called.start.restart_count || node.has_foreign_identity()) {
     return;
   }
   const std::string file = FileWithRemainsOf(node.disk(), {secret});
@@ -102,7 +102,7 @@ void SaveSnapshot(User& user) {
   const SimNode& member = user.node(start.member);
   const bool was_another = member.has_foreign_identity();
   const Judge& judge = user.world.judge;
-  const Index highest = judge.HighestApplied(start.member);
+  const Index highest = judge.HighestApplied(member.id());
   const bool replays = member.running() && member.replica().machine().applied_index() < highest;
   const Revision applied =
       judge.promises_are_void() ? Revision() : judge.reference().RevisionAt(highest);
@@ -140,7 +140,7 @@ void SaveSnapshot(User& user) {
   user.world.probes.Count(Probe::kSnapshotSaved);
   if (!was_another && !member.has_foreign_identity() && (replays || user.OneIn(6)) &&
       RunRestoreDrill(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
-                      user.settings(), judge, Random(user.random.Next()))) {
+                      user.world.plan, judge, Random(user.random.Next()))) {
     user.world.probes.Count(Probe::kRestored);
   }
 }

@@ -153,7 +153,7 @@ class WatchStream {
   bool IsOnHealthyMember() const {
     return user_.world.liveness.IsTarget(start_.member) &&
            !user_.node(start_.member).has_foreign_identity() &&
-           user_.world.judge.committed_membership().Find(start_.member) != nullptr;
+           user_.world.judge.committed_membership().Find(user_.node(start_.member).id()) != nullptr;
   }
 
   void Send(const pb::WatchRequest& request) {
@@ -254,7 +254,7 @@ class WatchStream {
 
   void Check(const pb::WatchResponse& response) {
     if (response.created()) {
-      user_.Require(!creating_.empty(), kWatchProperty, start_, "nobody has created a watch",
+      user_.Require(!creating_.empty(), kWatchProperty, start_, "no create request is pending",
                     response);
       const Creation creation = std::move(creating_.front());
       creating_.pop_front();

@@ -38,14 +38,10 @@ NodeId User::DrawMember() {
     if (has_faults() && each->running() &&
         each->replica().machine().applied_index() < world.judge.HighestApplied(each->id()) &&
         OneIn(2)) {
-      return each->id();
+      return each->number();
     }
   }
-  NodeId member{1 + random.Below(world.nodes.size())};
-  while (node(member).successor() != NodeId()) {
-    member = node(member).successor();  // the node was repaired under a new ID
-  }
-  return member;
+  return {1 + random.Below(world.nodes.size())};
 }
 
 std::int64_t User::DrawRevision() {
@@ -78,9 +74,9 @@ std::int64_t User::UniqueLease() {
 CallStart User::Begin(NodeId member) const {
   const std::int64_t upgrade = settings().upgrade;
   const auto is_upgraded = [&](const auto& each) {
-    const NodeId id = each.first;
-    return world.liveness.IsTarget(id) &&
-           (node(id).restart_count() > 0 || (upgrade != 1 && id.value % 2 == 1));
+    const SimNode* const found = FindNode(world.nodes, each.first);
+    return found != nullptr && world.liveness.IsTarget(found->number()) &&
+           (found->restart_count() > 0 || (upgrade != 1 && found->number().value % 2 == 1));
   };
   return {
       .time = world.scheduler.now(),
@@ -206,9 +202,9 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
 }
 
 bool User::NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const {
-  return id >= 1 && id <= world.nodes.size() && node({id}).running() &&
-         cluster == node({id}).config().raft.cluster.value &&
-         term == node({id}).replica().node().current_term().value;
+  const SimNode* const named = FindNode(world.nodes, {id});
+  return named != nullptr && named->running() && cluster == named->config().raft.cluster.value &&
+         term == named->replica().node().current_term().value;
 }
 
 void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, ApiError error,
@@ -266,9 +262,14 @@ bool User::MayHaveTooManySnapshots() const {
 }
 
 bool User::MayDelayDefragment() const {
+  const auto is_unhealthy_member = [this](const std::unique_ptr<SimNode>& each) {
+    return !world.liveness.IsTarget(each->number()) &&
+           world.judge.committed_membership().Find(each->id()) != nullptr;
+  };
   return HasAction(world.plan, ClientAction::kStalledClient) ||
          HasAction(world.plan, ClientAction::kEtcdSnapshot) ||
-         HasAction(world.plan, ClientAction::kLargeRevision);
+         HasAction(world.plan, ClientAction::kLargeRevision) ||
+         std::ranges::any_of(world.nodes, is_unhealthy_member);
 }
 
 bool User::HasTinyLimits() const {

@@ -199,6 +199,7 @@ class User {
   // Whether a member may already be sending two snapshots in the liveness phase.
   bool MayHaveTooManySnapshots() const;
   // Whether the plan has a client that streams snapshots, or a revision whose paced compaction takes over a second.
+  // A lasting fault may also keep a Raft snapshot from finishing.
   bool MayDelayDefragment() const;
   // Runs `body`. Once a fault has altered a member's data, a Violation only ends the task, because that member
   // contradicts the model until digests are compared.

@@ -135,6 +135,17 @@ void RaftCluster::Collect(Member& member) {
     member.parts_wanted.push_back(wanted);
   }
   bool stored = false;
+  for (const SpillJob& job : effects.spill_jobs) {
+    if (const auto* write = std::get_if<SpillWrite>(&job)) {
+      member.spilled[write->chunk] = write->entries;
+    } else if (const auto* drop = std::get_if<SpillDrop>(&job)) {
+      member.spilled.erase(member.spilled.begin(), member.spilled.lower_bound(drop->before));
+    } else {
+      const std::uint64_t chunk = std::get<SpillRead>(job).chunk;
+      member.node->SpillLoaded({chunk, member.spilled.at(chunk)}, now_);
+      stored = true;
+    }
+  }
   for (SnapshotPart& part : effects.received_parts) {
     if (part.next == 0) {
       member.received_snapshot = std::move(part);

@@ -131,6 +131,10 @@ class RaftCluster {
   // Whether a server's owner was asked for parts of snapshots, and was not told since that what
   // they are read from is needed no more.
   bool view_is_open(std::uint64_t id) { return members_.at(NodeId{id}).view_is_open; }
+  // The chunks that it has spilled to disk.
+  std::map<std::uint64_t, std::vector<Entry>>& spilled(std::uint64_t id) {
+    return members_.at(NodeId{id}).spilled;
+  }
   // The last part of one, which completes it.
   std::optional<SnapshotPart>& received_snapshot(std::uint64_t id) {
     return members_.at(NodeId{id}).received_snapshot;
@@ -151,6 +155,7 @@ class RaftCluster {
     std::vector<Event> events;
     std::vector<NodeId> snapshots_wanted;
     std::vector<PartWanted> parts_wanted;
+    std::map<std::uint64_t, std::vector<Entry>> spilled;
     std::uint64_t view_number = 0;
     AppliedState view;  // the checkpoint that parts are read of
     bool view_is_open = false;

@@ -47,7 +47,8 @@ class WatchedMachine : public LoggedMachine {
   }
 
   ValueLoads loads;
-  Watches watches{Seconds(600), {}, {}, &loads};
+  MemoryLedger ledger;
+  Watches watches{Seconds(600), {}, {}, &loads, &ledger};
   Instant now = {1};
 
  private:
@@ -84,7 +85,7 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   w.Put("small");
   Watches watches(Seconds(600),
                   {.unread_bytes_max = 1000, .large_bytes = 1000, .large_bytes_max = 4000}, {},
-                  &w.loads);
+                  &w.loads, &w.ledger);
   const auto served = [&] {
     watches.Proceed(w.machine, w.now);
     std::vector<std::uint64_t> streams;
@@ -113,12 +114,44 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   EXPECT_FALSE(watches.has_starved_watch());
 }
 
+TEST(WatchesTest, PausedStreamsHoldLittleAndLoseNothing) {
+  constexpr std::uint64_t kStreams = 100;
+  WatchedMachine w;
+  MemoryLedger ledger(16 << 20, 0);
+  Watches watches(Seconds(600), {}, {}, &w.loads, &ledger);
+  std::vector<std::size_t> events(kStreams);
+  // Stream 0 always reads.
+  const auto deliver = [&] {
+    watches.Proceed(w.machine, w.now);
+    for (const WatchResponse& response : watches.TakeResponses()) {
+      if (const auto* batch = std::get_if<WatchEvents>(&response.said))
+        events[response.stream.value] += batch->events.size();
+    }
+    watches.Taken({0}, UINT64_MAX);
+  };
+  for (std::uint64_t stream = 0; stream < kStreams; ++stream) {
+    watches.Request({stream}, CreateWatch{.keys = {"k"}}, w.machine, w.now);
+  }
+  for (std::size_t puts = 1; puts <= 50; ++puts) {
+    w.Put("k", std::string(10'000, 'v'));
+    deliver();
+    ASSERT_EQ(events[0], puts);
+  }
+  EXPECT_LT(ledger.used(MemoryAccount::kEvents), kStreams * 30'000);
+  for (int round = 0; round < 50; ++round) {
+    for (std::uint64_t stream = 0; stream < kStreams; ++stream) watches.Taken({stream}, UINT64_MAX);
+    deliver();
+  }
+  EXPECT_EQ(events, std::vector<std::size_t>(kStreams, 50));
+  EXPECT_EQ(ledger.used(MemoryAccount::kEvents), 0U);
+}
+
 TEST(WatchesTest, WatchThatWaitsForItsOwnStreamIsNotStarved) {
   WatchedMachine w;
   w.Put("large", std::string(5000, 'v'));
   Watches watches(Seconds(600),
                   {.unread_bytes_max = 8000, .large_bytes = 1000, .large_bytes_max = 4000}, {},
-                  &w.loads);
+                  &w.loads, &w.ledger);
   const auto create = [&](std::uint64_t stream) {
     watches.Request({stream}, CreateWatch{.keys = {"large"}, .start = {1}}, w.machine, w.now);
     return watches.TakeResponses().size();
@@ -149,7 +182,7 @@ TEST(WatchesTest, RevisionOfACreationDoesNotArriveAheadOfALargeBacklog) {
 
 TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
   WatchedMachine w;
-  Watches watches(Seconds(600), {.watches_max = 2}, {}, &w.loads);
+  Watches watches(Seconds(600), {.watches_max = 2}, {}, &w.loads, &w.ledger);
   const auto is_created = [&](std::uint64_t stream) {
     watches.Request({stream}, CreateWatch{.keys = {"a"}}, w.machine, w.now);
     return std::holds_alternative<WatchCreated>(watches.TakeResponses().at(0).said);

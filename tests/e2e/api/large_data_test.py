@@ -40,7 +40,9 @@ def test_data_beyond_the_memory_limit_survives_a_crash_and_is_reclaimed(member):
 def test_freed_memory_is_released_near_the_limit(member):
     # With this setting, the allocator releases no memory automatically.
     call = fill(member.start(MEMORY_LIMIT, env={'MALLOC_CONF': 'dirty_decay_ms:-1'}), 150)
-    assert len(call('DeleteRange', **ALL_KEYS, prev_kv=True).prev_kvs) == 150
+    assert 'memory-bytes-max' in call.error('DeleteRange', **ALL_KEYS, prev_kv=True)
+    for end in (b'0050', b'0100', b'0150'):
+        assert len(call('DeleteRange', key=b'0', range_end=end, prev_kv=True).prev_kvs) == 50
     wait('the release of memory', lambda: member.memory('RssAnon') < 96 * MIB)
 
 

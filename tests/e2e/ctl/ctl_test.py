@@ -110,7 +110,7 @@ def test_interrupted_history_has_no_gap(member, compacts):
 
 
 def test_revision_that_is_too_large_to_watch_is_not_called_compacted(member):
-    member.start('--memory-bytes-max=1GiB')
+    member.start('--memory-bytes-max=16GiB')  # allows the copies
     keys = [f'k/{number}' for number in range(270)]
     for key in keys:
         member.put(key, 'v' * 1_000_000)
@@ -119,7 +119,7 @@ def test_revision_that_is_too_large_to_watch_is_not_called_compacted(member):
     revision = member.call('kv/txn', {'success': nested})['header']['revision']
     member.put('k/later')
     member.stop()
-    member.restart().wait_value('k/later', 'v')  # empties the cache
+    member.start('--memory-bytes-max=1GiB').wait_value('k/later', 'v')  # empties the cache
     for command in ('history', 'watch'):
         done = member.ctl(command, '--prefix', 'k/', '--revision', revision, code=4)
         assert 'size limit of a watch' in done.stderr and 'compacted' not in done.stderr and not done.stdout

@@ -76,7 +76,8 @@ TEST(EtcdCodecTest, KeyValueEncodingMatchesProtobuf) {
 // Replies to each request immediately.
 class FakeDispatcher final : public Dispatcher {
  public:
-  FakeDispatcher() : Dispatcher({}, &net::SystemEnvironment()) {}
+  FakeDispatcher() : Dispatcher({}, &net::SystemEnvironment(), &ledger) {}
+  static inline MemoryLedger ledger;
   void PollDiskSpace() override {}
 
   std::function<ReplyResult()> reply;

@@ -5,6 +5,7 @@
 #include <fstream>
 #include <string>
 
+#include "core/memory/ledger.h"
 #include "server/node/base/settings.h"
 #include "server/shell/os/memory.h"
 #include "tests/storage/temporary_folder.h"
@@ -20,15 +21,13 @@ Settings WithCeiling(std::uint64_t bytes, Settings settings = {}) {
   return settings;
 }
 
-TEST(MemoryCeilingTest, BudgetsFitUnderTheCeiling) {
+TEST(MemoryCeilingTest, AFullIndexLeavesAllMinimums) {
   for (const std::uint64_t ceiling : {64 * kMiB, 1024 * kMiB, 65'536 * kMiB}) {
-    const Settings settings = WithCeiling(ceiling);
-    const ReplicaConfig& core = settings.core;
-    EXPECT_LE(core.index_bytes_max + core.cache_bytes + settings.response_bytes_max +
-                  core.raft.snapshot_log_bytes_max + core.raft.uncommitted_bytes_max +
-                  settings.queued_peer_bytes_max + settings.queued_request_bytes_max +
-                  core.checkpoint_bytes + core.backlog_bytes_max,
-              ceiling + 4 * kMiB);
+    const ReplicaConfig core = WithCeiling(ceiling).core;
+    MemoryLedger ledger(core.memory_bytes_max, 0);
+    const MemoryHold index(ledger.meter(MemoryAccount::kData), core.index_bytes_max);
+    EXPECT_FALSE(ledger.is_short());
+    EXPECT_LT(ledger.Attainable(MemoryAccount::kLargeResponses), ceiling / 16);
   }
 }
 
@@ -38,7 +37,7 @@ TEST(MemoryCeilingTest, FourCopiesOfAFollowersBacklogFitInAQuarter) {
   }
 }
 
-TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
+TEST(MemoryCeilingTest, RaisesNoDefaultAndLeavesTheCacheToTheLedger) {
   EXPECT_EQ(WithCeiling(65'536 * kMiB).core.cache_bytes, ReplicaConfig().cache_bytes);
   EXPECT_EQ(WithCeiling(128 * kMiB).core.cache_bytes, 8 * kMiB);
   EXPECT_EQ(WithCeiling(1024 * kMiB).core.watch_limits.watches_max, 131'072U);
@@ -50,7 +49,7 @@ TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
 
 TEST(MemoryCeilingTest, BoundsTheLogDuringASnapshot) {
   const raft::Config config = WithCeiling(256 * kMiB).core.raft;
-  EXPECT_EQ(config.snapshot_log_bytes_max + config.snapshot_log_growth_max, 64 * kMiB);
+  EXPECT_EQ(config.snapshot_log_bytes_max + config.snapshot_log_growth_max, 16 * kMiB);
 }
 
 TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {
@@ -58,7 +57,18 @@ TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {
   EXPECT_EQ(WithCeiling(4096 * kMiB).core.raft.appends_in_flight_max, 64U);
   Settings given;
   given.given["appends-in-flight-max"] = {"64"};
-  EXPECT_EQ(WithCeiling(256 * kMiB, given).core.raft.appends_in_flight_max, 64U);
+  given.memory_bytes_max = 256 * kMiB;
+  EXPECT_EQ(ApplyMemoryCeiling(&given).at("appends-in-flight-max"), 16U);
+  EXPECT_EQ(given.core.raft.appends_in_flight_max, 16U);
+}
+
+TEST(MemoryCeilingTest, RetainsALongLogOnDisk) {
+  Settings given;
+  given.core.raft.entries_retained_bytes = 4096 * kMiB;
+  given.given["entries-retained-bytes"] = {"4GiB"};
+  const raft::Config config = WithCeiling(256 * kMiB, given).core.raft;
+  EXPECT_EQ(config.entries_retained_bytes, 8 * kMiB);
+  EXPECT_EQ(config.spill_bytes_max, 4096 * kMiB);
 }
 
 TEST(MemoryLimitTest, IsTheLowestOfTheCgroupAndItsAncestors) {

@@ -25,7 +25,7 @@ class RequestSchedulerTest : public ::testing::Test {
 
   RequestScheduler& scheduler() {
     if (!scheduler_) {
-      scheduler_.emplace(limits_, &responses_);
+      scheduler_.emplace(limits_, &ledger_, &responses_);
     }
     return *scheduler_;
   }
@@ -64,10 +64,11 @@ class RequestSchedulerTest : public ::testing::Test {
   }
 
   AdmissionLimits limits_;
-  ResponseBudget responses_;
+  MemoryLedger ledger_;
+  MemoryMeter responses_;
   std::optional<RequestScheduler> scheduler_;
   std::deque<Request> started_;
-  std::vector<ResponseBudget::Hold> unread_;
+  std::vector<MemoryHold> unread_;
 };
 
 TEST_F(RequestSchedulerTest, OneClientLeavesCapacityToOthers) {
@@ -169,7 +170,7 @@ TEST_F(RequestSchedulerTest, CancelsAnAbandonedWriteOnlyOnceItIsLost) {
 }
 
 TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndDoNotBlockOthers) {
-  constexpr std::uint64_t kValue = 1'000'000;
+  constexpr std::uint64_t kValue = 60'000;
   for (std::uint64_t client = 3; client < 23; client += 2) {
     Add(1000, client, Swap());
     for (StartWaiting(); !started_.empty(); StartWaiting()) {
@@ -186,18 +187,11 @@ TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndDoNotBlockOthers) {
 
 TEST_F(RequestSchedulerTest, SmallResponsesLetMoreRequestsStart) {
   Add(2000, 3, Swap());
-  EXPECT_EQ(started_.size(), 32u);
+  EXPECT_EQ(started_.size(), 512u);
   while (!started_.empty()) {
     FinishOldest(100);
   }
-  EXPECT_EQ(StartWaiting().size(), 2000u - 32);
-}
-
-TEST_F(RequestSchedulerTest, CommandsThatReturnARangeRunSerially) {
-  Add(3, 3, Command(kv::DeleteRange{.keys = {"a", "z"}}));
-  EXPECT_EQ(started_.size(), 1u);
-  FinishOldest();
-  EXPECT_EQ(StartWaiting(), Clients{3});
+  EXPECT_EQ(StartWaiting().size(), 2000u - 512);
 }
 
 TEST_F(RequestSchedulerTest, ResponsesFarBeyondTheirReservationsAreDropped) {

@@ -103,9 +103,8 @@ RequestBody GetRequest(const std::string& key) { return Read{{key}}; }
 std::future<ReplyResult> Ask(Driver& driver, RequestBody body, Instant deadline) {
   const auto answer = std::make_shared<std::promise<ReplyResult>>();
   // set_value() throws if the driver answers twice.
-  driver.Submit(std::move(body), {}, deadline, [answer](ReplyResult result, ResponseBudget::Hold) {
-    answer->set_value(std::move(result));
-  });
+  driver.Submit(std::move(body), {}, deadline,
+                [answer](ReplyResult result, MemoryHold) { answer->set_value(std::move(result)); });
   return answer->get_future();
 }
 

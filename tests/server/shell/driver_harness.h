@@ -90,6 +90,9 @@ class FakeDisk final : public storage::Disk {
   absl::StatusOr<storage::DefragmentResult> Defragment() override { return Nothing(); }
   absl::Status ForgetParts() override { return absl::OkStatus(); }
   absl::StatusOr<raft::SnapshotPart> ReadPart(const PartWanted&) override { return Nothing(); }
+  absl::StatusOr<raft::SpilledChunk> Spill(const raft::SpillJob&) override {
+    return absl::UnimplementedError("these tests spill nothing");
+  }
   absl::Status CloseView() override { return absl::OkStatus(); }
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t>,
                                                 std::size_t) override {

@@ -160,7 +160,7 @@ TEST(DriverTest, ACallerMayStandInForACoreThreadThatSleeps) {
   const auto is_answered_here = [&](Driver::Execution caller) {
     const auto thread = std::make_shared<std::promise<std::thread::id>>();
     std::vector<Driver::ClientRequest> one;
-    one.push_back({GetRequest("a"), Instant::Never(), [thread](ReplyResult, ResponseBudget::Hold) {
+    one.push_back({GetRequest("a"), Instant::Never(), [thread](ReplyResult, MemoryHold) {
                      thread->set_value(std::this_thread::get_id());
                    }});
     node.driver->Submit(std::move(one), caller);
@@ -392,7 +392,7 @@ TEST(DriverTest, PacedRequestsWaitBeyondAllLimits) {
     burst.push_back({.body = i < 200 ? PutRequest("a", std::string(1000, 'x')) : GetRequest("a"),
                      .deadline = Instant::Never(),
                      .done =
-                         [&](const ReplyResult& result, ResponseBudget::Hold) {
+                         [&](const ReplyResult& result, MemoryHold) {
                            ++(Done(result) || std::holds_alternative<ReadResult>(result) ? done
                                                                                          : failed);
                          },
@@ -418,11 +418,11 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   const auto counted = [&node] { return node.driver->queues().response_bytes; };
 
   std::mutex mutex;
-  std::vector<ResponseBudget::Hold> held;
+  std::vector<MemoryHold> held;
   const auto ask_and_hold = [&](RequestBody body) {
     auto answer = std::make_shared<std::promise<ReplyResult>>();
     node.driver->Submit(std::move(body), {}, Instant::Never(),
-                        [&, answer](ReplyResult result, ResponseBudget::Hold hold) {
+                        [&, answer](ReplyResult result, MemoryHold hold) {
                           const std::lock_guard<std::mutex> lock(mutex);
                           held.push_back(std::move(hold));
                           answer->set_value(std::move(result));

@@ -73,6 +73,17 @@ TEST(VerdictsTest, AChangedVoteNamesBothCandidates) {
   EXPECT_EQ(stores(Term{3}, kNode1), "node 2 has term 3 on disk, but had already stored term 4");
 }
 
+TEST(VerdictsTest, ARevertedNodeMayVoteOnlyOnceMore) {
+  ElectionSafety oracle(3);
+  oracle.HardStateDurable(kNode2, {Term{4}, kNode1});
+  oracle.Reverted(kNode2, {Term{3}, NodeId()});
+  oracle.HardStateDurable(kNode2, {Term{4}, kNode3});
+  EXPECT_EQ(ViolationText([&] {
+              oracle.HardStateDurable(kNode2, {Term{4}, kNode1});
+            }),
+            "node 2 voted for node 1 in term 4, but had already voted for node 3 in that term");
+}
+
 TEST(VerdictsTest, LogMatchingNamesBothNodesAndWhatDiffers) {
   LogMatching oracle;
   oracle.Appended(kNode1, LogWith({PutEntry(1, 1), PutEntry(2, 3)}), Index{1});

@@ -281,7 +281,7 @@ TEST_F(DiskTest, AFullDiskRefusesWhatNeedsRoomAndNothingElse) {
 
 TEST_F(DiskTest, ADiskWithLittleRoomFillsAndIsEmptiedAgain) {
   const auto file = OpenOrMake(disk_, "b");
-  const auto other = OpenOrMake(disk_, "c");
+  auto other = OpenOrMake(disk_, "c");
   ASSERT_EQ(file->Write(0, "four"), IoResult::kOk);
   disk_.SetRoom(6);
   EXPECT_EQ(other->Write(0, "four"), IoResult::kOk);
@@ -291,6 +291,8 @@ TEST_F(DiskTest, ADiskWithLittleRoomFillsAndIsEmptiedAgain) {
   EXPECT_EQ(other->Truncate(1), IoResult::kOk);
   EXPECT_EQ(disk_.room(), 3U);
   EXPECT_EQ(disk_.Delete("c"), IoResult::kOk);
+  EXPECT_EQ(disk_.room(), 3U) << "a deleted file takes space until it is closed";
+  other.reset();
   EXPECT_EQ(file->Write(6, "four"), IoResult::kOk);
   EXPECT_EQ(disk_.room(), 0U);
 }

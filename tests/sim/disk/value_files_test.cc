@@ -154,6 +154,27 @@ class ValueFilesTest : public testing::Test {
   std::optional<storage::NodeStore> store_;
 };
 
+TEST_F(ValueFilesTest, ARaftSnapshotPinsOnlyItsOwnFiles) {
+  Store(Overwrite(0, 20, 2000));
+  const raft::PartWanted whole{.peer = NodeId{2}, .view = 1, .bytes_max = 1 << 20};
+  const Bytes snapshot = state().ReadPart(whole).value().data;
+  for (int i = 0; i < 5; ++i) Store(Overwrite(0, 20, 2000));
+  EXPECT_EQ(Files(), (Numbers{1, 5, 6}));
+
+  std::shared_ptr<void> backup = state().PinValueFiles();
+  for (int i = 0; i < 3; ++i) Store(Overwrite(0, 20, 2000));
+  EXPECT_EQ(Files(), (Numbers{1, 6, 7, 8, 9}));
+  backup.reset();
+  for (int i = 0; i < 2; ++i) Store(Overwrite(0, 20, 2000));
+  EXPECT_EQ(Files(), (Numbers{1, 10, 11}));
+
+  EXPECT_EQ(state().ReadPart(whole).value().data, snapshot);
+  disk_.Crash(random_, CrashMode::kRandom);
+  store_.reset();
+  disk_.StartProcess();
+  ExpectIntactAfterRestart();
+}
+
 TEST_F(ValueFilesTest, PlainAndCompressedValuesRoundTripThroughManyFiles) {
   std::vector<std::uint64_t> rows;
   std::vector<Bytes> values;

@@ -64,7 +64,7 @@ class NarrowLinkTest : public testing::Test {
 TEST_F(NarrowLinkTest, DelayIsProportionalToSize) {
   Network network = Make(1 << 20);
   for (std::uint64_t i = 0; i < 10; ++i) {
-    network.Send(Append(i, 1, 20'000));
+    network.Send(kLeader, kFollower, Append(i, 1, 20'000));
   }
   EXPECT_EQ(Run(network), std::pair(10, 0));
   EXPECT_GE(scheduler_.now(), SimTime{} + Seconds(2));
@@ -73,8 +73,8 @@ TEST_F(NarrowLinkTest, DelayIsProportionalToSize) {
 
 TEST_F(NarrowLinkTest, HeartbeatsDoNotWaitBehindEntries) {
   Network network = Make(1 << 20);
-  network.Send(Append(0, 1, 100'000));
-  network.Send(Append(0, 0));
+  network.Send(kLeader, kFollower, Append(0, 1, 100'000));
+  network.Send(kLeader, kFollower, Append(0, 0));
   const std::optional<raft::Message> first = network.Take(scheduler_.Pop());
   ASSERT_TRUE(first.has_value());
   EXPECT_TRUE(std::get<raft::AppendEntries>(first->body).entries.empty());
@@ -84,18 +84,18 @@ TEST_F(NarrowLinkTest, HeartbeatsDoNotWaitBehindEntries) {
 TEST_F(NarrowLinkTest, FullQueueDropsMessagesAndReportsTheLossOnceDrained) {
   Network network = Make(50'000);
   for (std::uint64_t i = 0; i < 10; ++i) {
-    network.Send(Append(i, 1, 20'000));
+    network.Send(kLeader, kFollower, Append(i, 1, 20'000));
   }
   EXPECT_EQ(Run(network), std::pair(2, 1));
   EXPECT_EQ(probes_.Of(Probe::kMessageRefusedByQueue), 8u);
-  network.Send(Append(2, 1, 20'000));
+  network.Send(kLeader, kFollower, Append(2, 1, 20'000));
   EXPECT_EQ(Run(network), std::pair(1, 0));
 }
 
 TEST_F(NarrowLinkTest, ReportsALossWhenThePartitionHeals) {
   Network network = Make(1 << 20);
   network.Cut(kLeader, kFollower);
-  network.Send(Append(0, 1));
+  network.Send(kLeader, kFollower, Append(0, 1));
   EXPECT_EQ(Run(network), std::pair(0, 0));
   network.Mend(kLeader, kFollower);
   EXPECT_EQ(Run(network), std::pair(0, 1));
@@ -106,7 +106,7 @@ TEST_F(NarrowLinkTest, LowestActiveBandwidthLimitApplies) {
   network.Narrow(kLeader, kFollower, 1000);
   network.Narrow(kLeader, kFollower, 50'000);
   network.Widen(kLeader, kFollower, 1000);
-  network.Send(Append(0, 1, 50'000));
+  network.Send(kLeader, kFollower, Append(0, 1, 50'000));
   EXPECT_EQ(Run(network), std::pair(1, 0));
   EXPECT_GE(scheduler_.now(), SimTime{} + Seconds(1));
   EXPECT_LT(scheduler_.now(), SimTime{} + Milliseconds(1100));

@@ -26,7 +26,7 @@ class NetworkTest : public testing::Test {
 
   void SendMany(Network& network, NodeId from, NodeId to, std::uint64_t count) {
     for (std::uint64_t round = 0; round < count; ++round) {
-      network.Send(Heartbeat(from, to, round));
+      network.Send(from, to, Heartbeat(from, to, round));
     }
   }
 
@@ -131,6 +131,7 @@ TEST_F(NetworkTest, ASnapshotCanBeLostWithItsConnection) {
     raft::InstallSnapshot snapshot;
     snapshot.part.last_included = {Index{1}, Term{1}};
     network.Send(
+        from, kB,
         {.cluster = ClusterId{1}, .from = from, .to = kB, .term = Term{1}, .body = snapshot});
   };
   SendMany(network, kA, kB, 1);

@@ -95,7 +95,7 @@ TEST_F(NodeListenerTest, ReportsAWriteFromRequestToResponse) {
   recorder_.calls.clear();
   node_.services().context().dispatcher->Submit(
       kv::Transact{.transaction = kv::PutTransaction("k", "v")}, {}, Instant::Never(),
-      [this](const server::ReplyResult&, const server::ResponseBudget::Hold&) { ++responses_; });
+      [this](const server::ReplyResult&, const MemoryHold&) { ++responses_; });
   RecordUntil([&] { return !recorder_.calls.empty(); });
   EXPECT_EQ(recorder_.calls,
             (std::vector<std::string>{"request", "handled", "effects", "queued", "done"}));

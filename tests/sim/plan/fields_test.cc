@@ -114,7 +114,7 @@ FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_inter
        lease_reads, clock_drift_ppm, append_entries_max, append_bytes_max, appends_in_flight_max,
        window_bytes_min, held_messages_max, uncommitted_bytes_max, entries_retained,
        entries_retained_bytes, snapshot_part_bytes, snapshot_bytes_per_second, snapshot_kept,
-       snapshot_log_bytes_max, snapshot_log_growth_max)
+       snapshot_log_bytes_max, snapshot_log_growth_max, spills_log, spill_bytes_max)
 FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, request_bytes_max,
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
@@ -127,7 +127,7 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
        slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine,
        exclusive_read_bytes, read_and_index_bytes_max, history_revisions,
-       history_revisions_interval)
+       history_revisions_interval, memory_bytes_max)
 
 void RecordFields(FieldValues& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
@@ -165,7 +165,7 @@ FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_r
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
 FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client,
-       running_deadline)
+       running_deadline, is_buffered)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;

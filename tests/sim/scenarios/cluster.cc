@@ -185,7 +185,7 @@ RequestId Cluster::Submit(NodeId node, decltype(Request::body) body, Duration pa
   };
   world_.node(node).services().context().dispatcher->Submit(
       std::move(body), {}, world_.node(node).LocalTime() + patience,
-      [record](server::ReplyResult result, const server::ResponseBudget::Hold&) {
+      [record](server::ReplyResult result, const MemoryHold&) {
         std::visit(record, std::move(result));
       });
   RunFor(sim::ServiceLimits().thread_switch);

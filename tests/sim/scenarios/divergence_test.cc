@@ -7,12 +7,11 @@
 namespace lockstep {
 namespace {
 
-constexpr NodeId kSpare{4};
+constexpr NodeId kNewId{4};
 
-// Three members, and a machine that takes the place of the one that has to be made anew.
-ClusterOptions WithSpare(std::uint64_t seed, std::int64_t checkpoint_entries) {
-  return {.nodes = 4, .seed = seed, .adjust = [=](sim::Settings& settings) {
-            settings.spares = 1;
+// Three members that repair themselves.
+ClusterOptions WithRepair(std::uint64_t seed, std::int64_t checkpoint_entries) {
+  return {.nodes = 3, .seed = seed, .adjust = [=](sim::Settings& settings) {
             settings.repair = 1;
             settings.checkpoint_entries = checkpoint_entries;
           }};
@@ -43,24 +42,25 @@ void ExpectReplaced(Cluster& cluster, NodeId old) {
   cluster.RunUntil(
       [&] {
         const raft::Membership& members = cluster.world().judge().committed_membership();
-        const raft::Member* spare = members.Find(kSpare);
-        return members.Find(old) == nullptr && spare != nullptr && spare->voter;
+        const raft::Member* repaired = members.Find(kNewId);
+        return members.Find(old) == nullptr && repaired != nullptr && repaired->voter;
       },
       "another in its place");
   cluster.RunUntilQuiet();
   EXPECT_EQ(cluster.Reached(sim::Probe::kNodeRepaired), 1U);
-  EXPECT_EQ(cluster.ValueAt(kSpare, "kept"), "1");
+  EXPECT_EQ(cluster.ValueAt(old, "kept"), "1");
 }
 
 void ExpectFoundAndReplaced(Cluster& cluster, NodeId altered) {
   WriteUntilCompared(cluster);
   EXPECT_EQ(cluster.Reached(sim::Probe::kDivergenceFound), 1U);
-  EXPECT_FALSE(cluster.world().node(altered).running());
+  const sim::SimNode& node = cluster.world().node(altered);
+  EXPECT_TRUE(!node.running() || node.id() == kNewId);
   ExpectReplaced(cluster, altered);
 }
 
 TEST(DivergenceTest, AFollowerWithOtherDataIsFoundAndMadeAnew) {
-  Cluster cluster(WithSpare(1, 1000));
+  Cluster cluster(WithRepair(1, 1000));
   cluster.Put("kept", "1");
   const NodeId follower = cluster.OtherThan({cluster.ElectLeader()});
   AlterMemory(cluster, follower);
@@ -69,7 +69,7 @@ TEST(DivergenceTest, AFollowerWithOtherDataIsFoundAndMadeAnew) {
 
 // What a majority tells is the truth, whoever leads.
 TEST(DivergenceTest, ALeaderWithOtherDataIsFoundAndMadeAnew) {
-  Cluster cluster(WithSpare(2, 1000));
+  Cluster cluster(WithRepair(2, 1000));
   cluster.Put("kept", "1");
   const NodeId altered = cluster.OtherThan({cluster.ElectLeader()});
   AlterMemory(cluster, altered);
@@ -80,7 +80,7 @@ TEST(DivergenceTest, ALeaderWithOtherDataIsFoundAndMadeAnew) {
 
 // The rows on its disk are right, but their sum is that of what was in the memory.
 TEST(DivergenceTest, ANodeThatHasStoredOtherDataRefusesItsFiles) {
-  Cluster cluster(WithSpare(3, 1));
+  Cluster cluster(WithRepair(3, 1));
   cluster.Put("kept", "1");
   const NodeId follower = cluster.OtherThan({cluster.ElectLeader()});
   AlterMemory(cluster, follower);

@@ -1,4 +1,5 @@
-// Tests bootstrap, join and repair with a power cut at every third disk operation.
+// Tests bootstrap, join and repair with a power cut at every third disk operation, and machines that change their
+// node ID or their address.
 
 #include "core/raft/membership.h"
 
@@ -103,6 +104,64 @@ TEST_P(MembershipTest, AMemberThatMovesIsListedAtItsNewAddress) {
   world.Start();
   world.Run();
   EXPECT_EQ(world.judge().committed_membership().Find(NodeId{2})->peer_address, "10.0.0.2:7102");
+}
+
+TEST_P(MembershipTest, ARepairedNodeStaysOnItsMachineAndNeedsNoSpare) {
+  Plan plan = PlanWithSpare(GetParam());
+  plan.settings.nodes = 3;
+  plan.settings.spares = 0;
+  plan.settings.repair = 1;
+  plan.settings.fault_phase_us += 4'000'000;
+  plan.clocks.resize(3);
+  AddFault(plan, kRunningMs, FaultKind::kTruncatedFile, 2, 1);
+  AddFault(plan, kRunningMs + 4'000, FaultKind::kTruncatedFile, 2, 1);
+  Trace trace;
+  World world(plan, trace);
+  world.Start();
+  world.Run();
+  EXPECT_EQ(raft::ToText(world.judge().committed_membership()), "voters 1 3 5");
+  EXPECT_EQ(world.node(NodeId{2}).id(), NodeId{5});
+}
+
+TEST_P(MembershipTest, SeveralMachinesMove) {
+  Plan plan = PlanWithSpare(GetParam());
+  plan.settings.fault_phase_us += 6'000'000;
+  AddFault(plan, kRunningMs, FaultKind::kMove, 1);
+  AddFault(plan, kRunningMs + 6'000, FaultKind::kMove, 2);
+  EXPECT_EQ(RunToEnd(plan).probes.Of(Probe::kPeerPortChanged), 2U);
+}
+
+TEST(NodeIdTest, AMachineOvertakesOneThatIsCutOffAndWipedWhileItJoins) {
+  Plan plan = PlanWithSpare(kBootstrapStatic);
+  plan.settings.nodes = 5;
+  plan.settings.spares = 2;
+  plan.clocks.resize(5);
+  InsertFault(plan, {.kind = FaultKind::kIsolate, .node = 4, .lasts = Seconds(9)});
+  AddFault(plan, 3'000, FaultKind::kJoin, 1);
+  AddFault(plan, 3'001, FaultKind::kJoin, 1);
+  AddFault(plan, 3'500, FaultKind::kWipe, 4);
+  Trace trace;
+  World world(plan, trace);
+  world.Start();
+  world.Run();
+  EXPECT_EQ(world.node(NodeId{5}).id(), NodeId{4});
+  EXPECT_EQ(world.node(NodeId{4}).id(), NodeId{5});
+  EXPECT_EQ(world.node(NodeId{4}).directory_count(), 2U);
+}
+
+TEST(PeerLinksTest, NodesThatAllMoveTogetherCannotFindEachOther) {
+  const Plan plan = PlanWithSpare(kBootstrapStatic);
+  for (const std::uint64_t moved : {2, 3}) {
+    Trace trace;
+    World world(plan, trace);
+    world.Start();
+    world.RunUntil(SimTime{} + Seconds(3));
+    for (std::uint64_t machine = 1; machine <= moved; ++machine) {
+      world.node({machine}).MovePeerPort();
+    }
+    world.RunUntil(SimTime{} + Seconds(9));
+    EXPECT_EQ(world.Leader() == NodeId(), moved == 3);
+  }
 }
 
 INSTANTIATE_TEST_SUITE_P(Bootstraps, MembershipTest,

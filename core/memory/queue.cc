@@ -1,10 +1,11 @@
-#include "core/replica/read_budget.h"
+#include "core/memory/queue.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace lockstep {
 
-bool ReadBudget::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
+bool MemoryQueue::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
   if (bytes < large_bytes_) {
     return true;
   }
@@ -15,10 +16,11 @@ bool ReadBudget::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
     return true;
   }
   Release(id);
-  if (bytes <= 2 * admitted_bytes && !(has_exclusive_ && IsExclusive(lane, bytes))) {
+  const bool has_memory = HasMemory(lane, bytes);
+  if (has_memory && bytes <= 2 * admitted_bytes && !(has_exclusive_ && IsExclusive(lane, bytes))) {
     Reserve(id, lane, bytes);
     admitted_.at(id).admitted_bytes = admitted_bytes;
-  } else if (Fits(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
+  } else if (has_memory && Fits(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
     Reserve(id, lane, bytes);
   } else if (was_admitted) {
     waiting_[lane].push_front({id, bytes});
@@ -28,7 +30,7 @@ bool ReadBudget::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
   return Holds(id);
 }
 
-void ReadBudget::Shrink(RequestId id, std::uint64_t bytes) {
+void MemoryQueue::Resize(RequestId id, std::uint64_t bytes) {
   if (const auto share = admitted_.find(id); share != admitted_.end()) {
     const Lane lane = share->second.lane;
     Release(id);
@@ -36,20 +38,31 @@ void ReadBudget::Shrink(RequestId id, std::uint64_t bytes) {
   }
 }
 
-std::optional<RequestId> ReadBudget::Next(const Requests& requests) {
-  auto turn = waiting_.upper_bound(last_lane_);
+std::optional<RequestId> MemoryQueue::Next(const std::function<bool(RequestId)>& is_pending) {
+  auto turn = claimant_ ? waiting_.lower_bound(*claimant_) : waiting_.upper_bound(last_lane_);
+  if (std::exchange(claimant_, std::nullopt)) {
+    ledger_->Claim(0);
+  }
   for (std::size_t left = waiting_.size(); left > 0; --left) {
     turn = turn == waiting_.end() ? waiting_.begin() : turn;
     const Lane lane = turn->first;
     std::deque<Waiting>& queue = turn->second;
-    while (!queue.empty() && !requests.IsPending(queue.front().id)) {
+    while (!queue.empty() && !is_pending(queue.front().id)) {
       queue.pop_front();
     }
     std::optional<RequestId> admitted;
     if (!queue.empty() && Fits(lane, queue.front().bytes)) {
-      admitted = queue.front().id;
-      Reserve(*admitted, lane, queue.front().bytes);
-      queue.pop_front();
+      const auto [id, bytes] = queue.front();
+      if (HasMemory(lane, bytes)) {
+        Reserve(id, lane, bytes);
+      }
+      if (Holds(id) || bytes > Attainable(lane)) {
+        admitted = id;
+        queue.pop_front();
+      } else if (!ledger_->has_claim()) {
+        ledger_->Claim(bytes);
+        claimant_ = lane;
+      }
     }
     turn = queue.empty() ? waiting_.erase(turn) : std::next(turn);
     if (admitted.has_value()) {
@@ -60,35 +73,35 @@ std::optional<RequestId> ReadBudget::Next(const Requests& requests) {
   return std::nullopt;
 }
 
-void ReadBudget::Release(RequestId id) {
+void MemoryQueue::Release(RequestId id) {
   const auto share = admitted_.extract(id);
   if (share.empty()) {
     return;
   }
   const Lane& lane = share.mapped().lane;
-  has_exclusive_ &= !IsExclusive(lane, share.mapped().bytes);
+  has_exclusive_ &= !IsExclusive(lane, share.mapped().hold.bytes());
   bytes_ -= CountedBytesOf(lane.client);
-  if ((bytes_of_.at(lane) -= share.mapped().bytes) == 0) {
+  if ((bytes_of_.at(lane) -= share.mapped().hold.bytes()) == 0) {
     bytes_of_.erase(lane);
   }
   bytes_ += CountedBytesOf(lane.client);
 }
 
-bool ReadBudget::has_starved_lane() const {
+bool MemoryQueue::has_starved_lane() const {
   return std::any_of(waiting_.begin(), waiting_.end(),
                      [this](const auto& each) { return BytesOf(each.first) == 0; });
 }
 
-std::uint64_t ReadBudget::BytesOf(const Lane& lane) const {
+std::uint64_t MemoryQueue::BytesOf(const Lane& lane) const {
   const auto found = bytes_of_.find(lane);
   return found == bytes_of_.end() ? 0 : found->second;
 }
 
-std::uint64_t ReadBudget::CountedBytesOf(std::uint64_t client) const {
+std::uint64_t MemoryQueue::CountedBytesOf(std::uint64_t client) const {
   return std::min(BytesOf({client, false}) + BytesOf({client, true}), half());
 }
 
-bool ReadBudget::Fits(const Lane& lane, std::uint64_t bytes) const {
+bool MemoryQueue::Fits(const Lane& lane, std::uint64_t bytes) const {
   if (has_exclusive_ && IsExclusive(lane, bytes)) {
     return false;
   }
@@ -98,9 +111,9 @@ bool ReadBudget::Fits(const Lane& lane, std::uint64_t bytes) const {
   return bytes_ < bytes_max_ && CountedBytesOf(lane.client) < half();
 }
 
-void ReadBudget::Reserve(RequestId id, const Lane& lane, std::uint64_t bytes) {
+void MemoryQueue::Reserve(RequestId id, const Lane& lane, std::uint64_t bytes) {
   bytes = std::max<std::uint64_t>(bytes, 1);
-  admitted_[id] = {lane, bytes, bytes};
+  admitted_[id] = {lane, bytes, MemoryHold(ledger_->meter(AccountOf(lane)), bytes)};
   has_exclusive_ |= IsExclusive(lane, bytes);
   bytes_ -= CountedBytesOf(lane.client);
   bytes_of_[lane] += bytes;

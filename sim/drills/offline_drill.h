@@ -1,8 +1,8 @@
-// The base class of drills that run offline commands and start a node. It has a private disk and no network, and does
-// not affect the simulated cluster.
+// The base class of drills in which an operator runs commands on the disk of a stopped node, and checks which files its
+// next start accepts. The node is the only one of a Deployment.
 
-#ifndef LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
-#define LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
+#ifndef LOCKSTEP_SIM_DRILLS_OFFLINE_DRILL_H_
+#define LOCKSTEP_SIM_DRILLS_OFFLINE_DRILL_H_
 
 #include <cstdint>
 #include <filesystem>
@@ -17,9 +17,9 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "core/types.h"
-#include "net/environment.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
@@ -27,9 +27,7 @@
 #include "sim/base/fail.h"
 #include "sim/base/violation.h"
 #include "sim/disk/disk.h"
-#include "sim/disk/file_system.h"
-#include "sim/disk/vfs.h"
-#include "sim/machine/standalone_node.h"
+#include "sim/drills/deployment.h"
 #include "sim/plan/plan.h"
 #include "storage/node_store.h"
 
@@ -54,37 +52,31 @@ server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster
 // Returns the paths of the value files on `disk` that are directly in `directory` and not empty.
 std::vector<std::string> ValueFilesIn(const Disk& disk, const std::filesystem::path& directory);
 
+using DrillFailure = std::function<Violation(const std::string&)>;
+
 // Returns a function that turns an error text into a Violation of `property`.
 DrillFailure FailureOf(Property property);
 // For a drill on a copy of the disk of `node`. The text begins with "`situation` of node N, ".
 DrillFailure FailureOf(Property property, const char* situation, NodeId node);
 
-class DrillMachine : private net::Environment {
+class OfflineDrill {
  public:
-  // A node that has opened its files.
-  struct Started {
-    server::Settings settings;  // includes the identity read from disk
-    server::OpenedFiles files;
+  // The node gets a copy of the files of `original`. Its disk honors syncs, and has unlimited space.
+  OfflineDrill(const Disk& original, Random random, DrillFailure failure);
 
-    kv::Machine* data() const { return files.stored.machine.get(); }  // null if empty
-  };
-
-  // Makes the disk honor syncs and gives it unlimited space. Machines that coexist need different names.
-  DrillMachine(std::unique_ptr<Disk> disk, Random random, DrillFailure failure,
-               std::string name = "drill");
-
-  Disk& disk() { return *disk_; }
-  server::FileSystem& files() { return files_; }
-  server::Host host() { return {.environment = *this, .files = files_}; }
+  Disk& disk() { return machine().disk; }
+  server::FileSystem& files() { return machine().files; }
+  server::Host host() { return {.environment = deployment_.environment(), .files = files()}; }
   Random& random() { return random_; }
-  void SetUnixTime(Duration time) { seconds_ = time.ns / Seconds(1).ns; }
+  // Sets the wall clock of the operator's commands.
+  void SetUnixTime(Duration time);
 
   // Returns an empty list if `directory` cannot be read.
   std::vector<std::string> NamesIn(const std::filesystem::path& directory);
   void FlipRandomBit(char& byte) { byte = static_cast<char>(byte ^ 1 << random_.Below(8)); }
 
   // Returns a copy of this machine, for checks that must not change the original.
-  std::unique_ptr<DrillMachine> Fork();
+  std::unique_ptr<OfflineDrill> Fork();
   // REQUIRES: no file is open.
   void CutPower(CrashMode mode);
 
@@ -112,19 +104,17 @@ class DrillMachine : private net::Environment {
       const storage::Identity& identity);
 
   // Starts a node as lockstepd does, with repair disabled, until its files are open. Returns nullopt on failure.
-  std::optional<Started> Start(server::Settings settings);
-  Started StartOrFail(const char* who, const server::Settings& settings);
+  std::optional<OpenedNode> Start(server::Settings settings);
+  OpenedNode StartOrFail(const char* who, const server::Settings& settings);
   // Calls Start() with the first stat() failing, then the second, and so on, until a start reaches the databases or
   // meets no injected error. This tests that an I/O error cannot bypass a refusal.
-  std::optional<Started> StartWithEachStatFailing(const server::Settings& settings);
+  std::optional<OpenedNode> StartWithEachStatFailing(const server::Settings& settings);
   // These return why the last Start() failed, and whether it tried to open the databases.
   const std::string& refusal() const { return refusal_; }
   bool reached_databases() const { return reached_databases_; }
 
   // Loads all values into memory, so that a drill can read them. Does nothing for an empty node.
-  void LoadValues(Started& node) const;
-  // Runs the replica of a cluster's only voter. It compacts only on request.
-  StandaloneNode RunAsLeader(Started node, const Settings& settings);
+  void LoadValues(OpenedNode& node) const;
 
   // Throws a violation whose text is the concatenation of `why`.
   template <class... Pieces>
@@ -142,24 +132,13 @@ class DrillMachine : private net::Environment {
   void CheckLease(const char* name, const kv::Machine& data, kv::LeaseInfo expected) const;
 
  private:
-  class Launcher;
-
-  // Each reading of the clock takes a second. Nothing waits or runs concurrently.
-  Instant Now() override { return {UnixTime().ns}; }
-  Duration UnixTime() override { return Seconds(++seconds_); }
-  std::uint64_t RandomNumber() override { return random_.Next(); }
-  std::unique_ptr<net::Monitor> NewMonitor() override;
-  std::unique_ptr<net::Task> Spawn(const char* name, std::function<void()> function) override;
-
+  Machine& machine() { return deployment_.Node(0).machine(); }
   void Disarm();
   void EndProcess();
 
-  const std::unique_ptr<Disk> disk_;
+  Deployment deployment_;
   Random random_;
   const DrillFailure failure_;
-  Vfs vfs_;
-  SimFileSystem files_;
-  std::int64_t seconds_ = 0;
   std::optional<std::uint64_t> errors_when_armed_;  // the disk's error count before an injection
   bool was_interrupted_ = false;
   std::string refusal_;
@@ -168,4 +147,4 @@ class DrillMachine : private net::Environment {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
+#endif  // LOCKSTEP_SIM_DRILLS_OFFLINE_DRILL_H_

@@ -1,11 +1,9 @@
-#include "sim/drills/drill_machine.h"
+#include "sim/drills/offline_drill.h"
 
 #include "core/kv/machine/machine.h"
 #include "core/replica.h"
 #include "server/node/base/exit_codes.h"
-#include "server/node/membership/launcher.h"
-#include "server/node/membership/start.h"
-#include "sim/machine/node_services.h"
+#include "storage/state/state_jobs.h"
 #include "storage/state/value_file.h"
 
 namespace lockstep::sim {
@@ -19,6 +17,9 @@ enum class Interruption : std::uint8_t {
   kFailedOperation,
   kFullDisk,
 };
+
+// The time before each command or start.
+constexpr Duration kOperatorPause = Seconds(1);
 
 constexpr OperationKinds kNameChanges = {OperationKind::kCreate, OperationKind::kRename,
                                          OperationKind::kDelete, OperationKind::kSyncDirectory};
@@ -42,6 +43,32 @@ void InjectInterruption(Disk& disk, Interruption how, std::uint64_t nth, bool ev
                        .error = IoResult::kFull,
                        .for_ever = true});
   }
+}
+
+Settings OfflineSettings(const Disk& original) {
+  Settings settings = DeploymentSettings(1, 1);
+  settings.page_bytes = storage::kPageBytesDefault;
+  settings.sector_bytes = static_cast<std::int64_t>(original.sector_bytes());
+  return settings;
+}
+
+absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state) {
+  const kv::History& history = machine.store().history();
+  const auto restore = [&](const kv::Version& version) {
+    const std::uint64_t row = version.row_id();
+    absl::StatusOr<std::vector<Bytes>> values = state.LoadValues({&row, 1});
+    if (values.ok() && !values->front().empty()) {
+      machine.cache().Restore(version, std::move(values->front()));
+      return absl::OkStatus();
+    }
+    return values.ok() ? storage::LostValueError() : values.status();
+  };
+  absl::Status status;
+  for (const kv::Version* version = history.ChangeFrom({Revision{1}, 0});
+       version != nullptr && status.ok(); version = kv::Versions::Next(version)) {
+    status = version->has_value() ? absl::OkStatus() : restore(*version);
+  }
+  return status;
 }
 
 }  // namespace
@@ -76,73 +103,35 @@ DrillFailure FailureOf(Property property, const char* situation, NodeId node) {
   };
 }
 
-class DrillMachine::Launcher final : public server::Launcher {
- public:
-  explicit Launcher(DrillMachine* machine) : machine_(*machine) {}
-
-  server::Host host() override { return machine_.host(); }
-  server::EventLog& log() override { return log_; }
-  bool StopRequested() override { return false; }
-
-  std::variant<server::Transports, server::StartFailure> OpenTransports(
-      const server::Settings& /*settings*/) override {
-    return NoNetwork();
-  }
-  std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> Listen(
-      const server::Settings& /*settings*/, server::rpc::Methods /*peer_methods*/) override {
-    return NoNetwork();
-  }
-
-  std::optional<server::StartFailure> StartNode(const server::Settings& settings) override {
-    machine_.reached_databases_ = true;
-    auto opened = server::OpenNodeFiles(host(), settings, &log_);
-    if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
-      return *failure;
-    }
-    started_.emplace(Started{settings, std::get<server::OpenedFiles>(std::move(opened))});
-    return std::nullopt;
-  }
-
-  std::optional<Started> TakeStarted() { return std::move(started_); }
-
- private:
-  static server::StartFailure NoNetwork() {
-    return {server::ExitCode::kNotJoined, "it looks for other members"};
-  }
-
-  DrillMachine& machine_;
-  NullLog log_;
-  std::optional<Started> started_;
-};
-
-DrillMachine::DrillMachine(std::unique_ptr<Disk> disk, Random random, DrillFailure failure,
-                           std::string name)
-    : disk_(std::move(disk)),
+OfflineDrill::OfflineDrill(const Disk& original, Random random, DrillFailure failure)
+    : deployment_(OfflineSettings(original), random.Child(0)),
       random_(random.Child(1)),
-      failure_(std::move(failure)),
-      vfs_(*disk_, std::move(name), random.Child(0)),
-      files_(vfs_) {
-  disk_->LieAboutSyncs(false);
-  disk_->SetRoom(Disk::kPlenty);
+      failure_(std::move(failure)) {
+  disk().CopyFilesOf(original);
+  disk().SetUser(original.user());
 }
 
-std::vector<std::string> DrillMachine::NamesIn(const std::filesystem::path& directory) {
-  return files_.ListDirectory(directory).value_or(std::vector<std::string>());
+void OfflineDrill::SetUnixTime(Duration time) {
+  Process& process = deployment_.environment();
+  process.wall_clock_error = process.wall_clock_error + (time - process.UnixTime());
 }
 
-std::unique_ptr<DrillMachine> DrillMachine::Fork() {
-  auto fork = std::make_unique<DrillMachine>(disk_->Clone(), Random(random_.Next()), failure_,
-                                             vfs_.name() + "-fork");
-  fork->seconds_ = seconds_;
+std::vector<std::string> OfflineDrill::NamesIn(const std::filesystem::path& directory) {
+  return files().ListDirectory(directory).value_or(std::vector<std::string>());
+}
+
+std::unique_ptr<OfflineDrill> OfflineDrill::Fork() {
+  auto fork = std::make_unique<OfflineDrill>(disk(), Random(random_.Next()), failure_);
+  fork->deployment_.RunFor(deployment_.environment().Now() - Instant());
   return fork;
 }
 
-void DrillMachine::CutPower(CrashMode mode) {
-  disk_->Crash(random_, mode);
-  disk_->StartProcess();
+void OfflineDrill::CutPower(CrashMode mode) {
+  disk().Crash(random_, mode);
+  disk().StartProcess();
 }
 
-void DrillMachine::Interrupt(std::uint64_t steps) {
+void OfflineDrill::Interrupt(std::uint64_t steps) {
   constexpr Interruption kKinds[] = {
       Interruption::kPowerCut,     Interruption::kPowerCut,        Interruption::kKill,
       Interruption::kKill,         Interruption::kFailedStat,      Interruption::kFailedStat,
@@ -151,39 +140,41 @@ void DrillMachine::Interrupt(std::uint64_t steps) {
   const std::uint64_t step = random_.Below(steps);
   const std::uint64_t nth = random_.Chance(1, 3) ? 1 : 1 + random_.Below(20);
   const bool evicts = random_.Chance(1, 2);
-  errors_when_armed_ = disk_->counters().injected_errors;
+  errors_when_armed_ = disk().counters().injected_errors;
   if (step == 0) {
-    InjectInterruption(*disk_, how, nth, evicts);
+    InjectInterruption(disk(), how, nth, evicts);
     return;
   }
-  disk_->Observe([=, this, done = std::uint64_t{0}](const Operation& operation) mutable {
+  disk().Observe([=, this, done = std::uint64_t{0}](const Operation& operation) mutable {
     if (kNameChanges.Contains(operation.kind) && ++done == step) {
-      InjectInterruption(*disk_, how, nth, evicts);
+      InjectInterruption(disk(), how, nth, evicts);
     }
   });
 }
 
-void DrillMachine::Disarm() {
-  const std::uint64_t errors = disk_->counters().injected_errors;
-  was_interrupted_ = !disk_->alive() || errors > errors_when_armed_.value_or(errors);
+void OfflineDrill::Disarm() {
+  const std::uint64_t errors = disk().counters().injected_errors;
+  was_interrupted_ =
+      errors_when_armed_.has_value() && (!disk().alive() || errors > *errors_when_armed_);
   errors_when_armed_.reset();
-  disk_->Observe(nullptr);
-  disk_->DisarmFaults();
+  disk().Observe(nullptr);
+  disk().DisarmFaults();
 }
 
-void DrillMachine::EndProcess() {
+void OfflineDrill::EndProcess() {
   // A power cut may follow a kill or an error.
-  if (disk_->crashed() || (was_interrupted_ && random_.Chance(1, 4))) {
+  if (disk().crashed() || (was_interrupted_ && random_.Chance(1, 4))) {
     CutPower(random_.Chance(1, 3) ? CrashMode::kDropAll : CrashMode::kRandom);
   } else {
-    disk_->KillProcess();
-    disk_->StartProcess();
+    disk().KillProcess();
+    disk().StartProcess();
   }
 }
 
-absl::Status DrillMachine::RunCommand(absl::FunctionRef<absl::Status()> command) {
+absl::Status OfflineDrill::RunCommand(absl::FunctionRef<absl::Status()> command) {
+  deployment_.RunFor(kOperatorPause);
   absl::Status status = command();
-  if (!disk_->alive()) {
+  if (!disk().alive()) {
     status = absl::AbortedError("killed");
   }
   Disarm();
@@ -191,7 +182,7 @@ absl::Status DrillMachine::RunCommand(absl::FunctionRef<absl::Status()> command)
   return status;
 }
 
-bool DrillMachine::RunUntilDone(const char* name, std::uint64_t steps,
+bool OfflineDrill::RunUntilDone(const char* name, std::uint64_t steps,
                                 const server::Settings& flags,
                                 absl::FunctionRef<absl::Status()> command,
                                 absl::FunctionRef<void()> after_interruption) {
@@ -214,17 +205,17 @@ bool DrillMachine::RunUntilDone(const char* name, std::uint64_t steps,
   }
 }
 
-absl::StatusOr<storage::NodeStore> DrillMachine::OpenStore(const std::string& directory,
+absl::StatusOr<storage::NodeStore> OfflineDrill::OpenStore(const std::string& directory,
                                                            const storage::Identity& identity) {
-  return storage::NodeStore::Open(directory, vfs_.name(), identity, {}, storage::Expect::kFiles);
+  return storage::NodeStore::Open(directory, files().vfs(), identity, {}, storage::Expect::kFiles);
 }
 
-absl::StatusOr<storage::NodeFiles> DrillMachine::LockFiles(const std::string& directory,
+absl::StatusOr<storage::NodeFiles> OfflineDrill::LockFiles(const std::string& directory,
                                                            const storage::Identity& identity) {
-  return storage::LockNodeFiles(directory, vfs_.name(), identity);
+  return storage::LockNodeFiles(directory, files().vfs(), identity);
 }
 
-std::variant<server::OpenedFiles, server::StartFailure> DrillMachine::OpenFiles(
+std::variant<server::OpenedFiles, server::StartFailure> OfflineDrill::OpenFiles(
     const storage::Identity& identity) {
   server::Settings flags = FlagsOf("/", "", identity.node);
   flags.etcd.emplace().cluster = identity.cluster;
@@ -232,66 +223,55 @@ std::variant<server::OpenedFiles, server::StartFailure> DrillMachine::OpenFiles(
   return server::OpenNodeFiles(host(), flags, &log);
 }
 
-std::optional<DrillMachine::Started> DrillMachine::Start(server::Settings settings) {
+std::optional<OpenedNode> OfflineDrill::Start(server::Settings settings) {
   settings.repair = false;
-  reached_databases_ = false;
+  deployment_.RunFor(kOperatorPause);
   {
-    Launcher launcher(this);
-    const auto outcome = server::StartMember(launcher, &settings);
+    SimNode& node = deployment_.Node(0);
+    StartProgress progress = deployment_.StartUntilOpen(node, std::move(settings));
+    reached_databases_ = progress.reached_databases;
     Disarm();
-    if (disk_->alive() && std::holds_alternative<NodeId>(outcome)) {
-      return launcher.TakeStarted();
+    if (disk().alive() && progress.opened.has_value()) {
+      return std::move(progress.opened);
     }
-    const auto* failure = std::get_if<server::StartFailure>(&outcome);
-    refusal_ = failure != nullptr ? failure->text : "killed";
+    refusal_ = node.stop_reason().empty() ? "it was killed" : node.stop_reason();
   }
   EndProcess();
   return std::nullopt;
 }
 
-DrillMachine::Started DrillMachine::StartOrFail(const char* who, const server::Settings& settings) {
-  std::optional<Started> started = Start(settings);
+OpenedNode OfflineDrill::StartOrFail(const char* who, const server::Settings& settings) {
+  std::optional<OpenedNode> started = Start(settings);
   if (!started) {
     Fail(who, " should have started, but failed: ", refusal_);
   }
   return *std::move(started);
 }
 
-std::optional<DrillMachine::Started> DrillMachine::StartWithEachStatFailing(
-    const server::Settings& settings) {
+std::optional<OpenedNode> OfflineDrill::StartWithEachStatFailing(const server::Settings& settings) {
   for (std::uint64_t nth = 1;; ++nth) {
-    errors_when_armed_ = disk_->counters().injected_errors;
-    InjectInterruption(*disk_, Interruption::kFailedStat, nth, /*evicts=*/false);
-    std::optional<Started> started = Start(settings);
+    errors_when_armed_ = disk().counters().injected_errors;
+    InjectInterruption(disk(), Interruption::kFailedStat, nth, /*evicts=*/false);
+    std::optional<OpenedNode> started = Start(settings);
     if (reached_databases_ || !was_interrupted_) {
       return started;
     }
   }
 }
 
-void DrillMachine::LoadValues(Started& node) const {
+void OfflineDrill::LoadValues(OpenedNode& node) const {
   if (node.data() != nullptr) {
     Check(LoadAllValues(*node.data(), node.files.store.state()));
   }
 }
 
-StandaloneNode DrillMachine::RunAsLeader(Started node, const Settings& settings) {
-  ReplicaConfig config = ReplicaConfigOf(settings, node.settings.node_id);
-  config.raft.cluster = node.settings.cluster_id();
-  config.history_age = {};
-  config.history_bytes = 0;
-  config.history_revisions = 0;
-  return {config, std::move(node.files.store), Random(random_.Next()), failure_,
-          std::move(node.files.stored)};
-}
-
-void DrillMachine::Check(const absl::Status& status) const {
+void OfflineDrill::Check(const absl::Status& status) const {
   if (!status.ok()) {
     Fail("an operation failed without an injected fault: " + status.ToString());
   }
 }
 
-void DrillMachine::CheckLease(const char* name, const kv::Machine& data,
+void OfflineDrill::CheckLease(const char* name, const kv::Machine& data,
                               kv::LeaseInfo expected) const {
   const Duration ttl = expected.time_to_live;
   expected.ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)};
@@ -299,15 +279,6 @@ void DrillMachine::CheckLease(const char* name, const kv::Machine& data,
     Fail(name, " ", expected.lease, " is missing or changed, but must keep its ",
          expected.keys.size(), " keys and get its full TTL of ", ttl.ns / 1'000'000, " ms");
   }
-}
-
-std::unique_ptr<net::Monitor> DrillMachine::NewMonitor() {
-  Fail("an offline command created a monitor, but must not wait");
-}
-
-std::unique_ptr<net::Task> DrillMachine::Spawn(const char* name,
-                                               std::function<void()> /*function*/) {
-  Fail("an offline command started the task ", name, ", but must not start any");
 }
 
 }  // namespace lockstep::sim

@@ -1,0 +1,170 @@
+"""The cases, and the procedure that runs one."""
+
+import asyncio
+import shutil
+import time
+from pathlib import Path
+from typing import Awaitable, Callable, NamedTuple
+
+from harness import Cluster
+
+from . import loads, replication
+from .data import DELETED, EVENTS, LISTED, MANY, REFILLED, ZEROS, Keys
+from .trial import SMALL_KEY, Trial, start_members
+
+RECOVERY_TIMEOUT_S = 20
+CASE_TIMEOUT_FACTOR = 5  # times the timeout of one call
+
+
+class Case(NamedTuple):
+    description: str
+    load: Callable[[Trial], Awaitable[None]]
+    again: Callable[[Trial], Awaitable[bool]]
+    data: tuple[Keys, ...] = ()
+    members: int = 1
+    flags: tuple[str, ...] = ()
+
+
+CLIENT_CASES = {
+    'paused-watchers': Case('300 paused watchers of one prefix, while 4 MB are written',
+                            loads.paused_watchers, loads.watch_again),
+    'kept-values': Case('a small transaction that puts 400 values of 1 MB with ignore_value',
+                        loads.kept_values, loads.kept_values_again, (ZEROS,)),
+    'unread-writes': Case('40 unread responses of writing transactions, of 10 MB each',
+                          loads.unread_writes, loads.transaction_again, (LISTED,)),
+    'writing-range': Case('a range of 240 MB in a writing transaction',
+                          loads.range_in_write, loads.transaction_again, (LISTED,)),
+    'nested-range': Case('a range of 240 MB in a nested transaction',
+                         loads.range_in_nested, loads.transaction_again, (LISTED,)),
+    'delete-previous': Case('a delete that returns 240 MB of previous values',
+                            loads.delete_previous, loads.delete_again, (DELETED,)),
+    'watched-delete': Case('a delete of 300,000 keys with four watchers: paused or not, with prev_kv or not',
+                           loads.watched_delete, loads.watch_again, (MANY,)),
+    'large-events': Case('40 paused watchers, each with another revision of 7 MB',
+                         loads.large_events, loads.watch_again, (EVENTS,)),
+    'whole-reads': Case('descending lists of 25 to 149 MB beside transactions of 1 MB',
+                        loads.whole_reads, loads.list_again, (LISTED,)),
+    'refill': Case('four rounds of writing and deleting 300,000 keys', loads.refill, loads.put_again),
+    'freed-memory': Case('descending lists of small and of large values in quick succession',
+                         loads.freed_memory, loads.list_again, (LISTED, MANY)),
+    'sessions': Case('75 sessions, each with 4 MB of unacknowledged responses', loads.sessions, loads.put_in_session),
+    'unread-sockets': Case('100 clients that each send 50 gets of 100 kB, and stop reading their sockets',
+                           loads.unread_sockets, loads.list_again, (LISTED,)),
+    'partial-requests': Case('2,300 connections with 550 MB of requests that lack their last byte',
+                             loads.partial_requests, loads.put_again),
+    'idle-connections': Case('10,000 connections that are idle after one get', loads.idle_connections, loads.get_again),
+}
+
+
+async def together(trial: Trial) -> None:
+    # A member may refuse new connections, so the other loads connect before those that open thousands.
+    async def run(case: Case) -> None:
+        await asyncio.sleep(8 if case.load in (loads.partial_requests, loads.idle_connections) else 0)
+        await case.load(trial)
+
+    await replication.outrun_follower(trial)
+    pooled = 100 + trial.scaled(100)
+    await trial.send(pooled * [loads.SMALL_GET], concurrency=pooled)
+    trial.pause_seconds = 20  # so that the loads overlap
+    trial.timeout *= 2
+    await asyncio.gather(replication.install_snapshot(trial), *map(run, CLIENT_CASES.values()))
+
+
+async def all_again(trial: Trial) -> bool:
+    return all([await again(trial) for again in dict.fromkeys(case.again for case in CLIENT_CASES.values())])
+
+
+CASES = {
+    **CLIENT_CASES,
+    'together': Case('all of the above concurrently, while a follower receives a snapshot', together, all_again,
+                     (LISTED, DELETED, EVENTS, ZEROS, MANY), members=3, flags=replication.SHORT_LOG),
+    'kept-values-restart': Case('kept-values, after which all members are killed and restarted',
+                                replication.kept_values_replayed, loads.kept_values_again, (ZEROS,), members=3),
+    'refill-restart': Case('refill, while a follower restarts',
+                           replication.refill_with_restart, loads.put_again, members=3),
+    'keys': Case('keys of 8 bytes with values of 16, until they are refused; then a delete of all',
+                 replication.fill_index, replication.fill_again),
+    'snapshot': Case('a snapshot for a follower whose index is full', replication.snapshot_on_full_index,
+                     replication.fill_again, members=3, flags=replication.SHORT_LOG),
+    'catch-up': Case('a snapshot of four times the limit beside 5 MB/s of writes, which must need one transfer',
+                     replication.catch_up, loads.put_again, members=3, flags=replication.SHORT_LOG),
+    'reboot': Case('a follower that misses 40 MB of writes, which must need no snapshot',
+                   replication.reboot, loads.put_again, members=3),
+}
+
+
+async def fill(trial: Trial, data: tuple[Keys, ...]) -> None:
+    for keys in data:
+        assert await trial.fill(keys), f'the initial data was refused: {trial.outcomes}'
+    trial.disconnect()
+
+
+async def is_served_again(trial: Trial, case: Case) -> bool:
+    deadline = time.monotonic() + RECOVERY_TIMEOUT_S
+    heavy_outcomes = trial.outcomes.copy()
+    retries = 0
+    while not await case.again(trial):
+        retries += 1
+        if time.monotonic() > deadline:
+            return False  # the outcomes show why
+        await asyncio.sleep(1)
+    if retries:
+        trial.notes.append(f'served again at attempt {retries + 1}')
+    trial.outcomes = heavy_outcomes
+    return True
+
+
+async def measure(trial: Trial, case: Case) -> None:
+    with trial.peaks:
+        try:
+            async with asyncio.timeout(CASE_TIMEOUT_FACTOR * trial.timeout):
+                for member in trial.cluster:
+                    await trial.start_gets(member)
+                await case.load(trial)
+                trial.disconnect()
+                trial.is_served_again = await is_served_again(trial, case)
+        except (AssertionError, OSError) as error:
+            trial.errors.append(repr(error))
+        finally:
+            trial.disconnect()
+            await trial.kill(*trial.cluster)
+
+
+class Runner:
+    """Runs each case on a new cluster. Keeps filled data directories of single members in `scratch`, for reuse."""
+
+    def __init__(self, programs: Path, limit: int, scratch: Path, logs: Path | None) -> None:
+        self.programs, self.limit, self.scratch, self.logs = programs, limit, scratch, logs
+        self._ports: dict[tuple[Keys, ...], tuple[int, int]] = {}  # a data directory records its member's addresses
+
+    def run(self, name: str) -> Trial:
+        case = CASES[name]
+        flags = [f'--memory-bytes-max={self.limit}', f'--transaction-operations-max={REFILLED.puts_max}', *case.flags]
+        with Cluster(self.programs, case.members, flags=flags) as cluster:
+            if case.data:
+                self._prepare(cluster, case.data)
+            trial = Trial(start_members(cluster), self.limit)
+            trial.leader.put(SMALL_KEY)
+            asyncio.run(measure(trial, case))
+            if self.logs:
+                self.logs.mkdir(parents=True, exist_ok=True)
+                for member in cluster:
+                    shutil.copy(member.log_file, self.logs / f'{name}-{member}.log')
+            return trial
+
+    def _prepare(self, cluster: Cluster, data: tuple[Keys, ...]) -> None:
+        """Leaves the members stopped, with the data."""
+        first = cluster[1]
+        copy = self.scratch / b''.join(keys.letter for keys in data).decode()
+        is_shared = not cluster.others(first) and sum(case.data == data for case in CLIENT_CASES.values()) > 1
+        if is_shared and data in self._ports:
+            first.client_port, first.peer_port = self._ports[data]
+            shutil.copytree(copy, first.data_dir)
+            return
+        asyncio.run(fill(Trial(start_members(cluster), self.limit), data))
+        cluster.wait_converged()
+        for member in cluster:
+            member.stop()
+        if is_shared:
+            shutil.copytree(first.data_dir, copy)
+            self._ports[data] = first.client_port, first.peer_port

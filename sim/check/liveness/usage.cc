@@ -1,0 +1,143 @@
+// Checks what a node uses, by the simulator's own measurements and recounts.
+
+#include <cstdint>
+#include <map>
+#include <string_view>
+
+#include "core/kv/mvcc/history.h"
+#include "core/kv/mvcc/versions.h"
+#include "sim/base/heap.h"
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+class MachineLimitChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void StepDone(const SimNode& node) override {
+    const Settings& settings = context_.settings;
+    const Heap* const heap = node.machine().heap();
+    if (heap != nullptr &&
+        std::cmp_greater(heap->peak_bytes(), settings.memory_bytes + kMarginBytes)) {
+      Fail("machine-limits", node, "has allocated ", heap->peak_bytes() >> 10,
+           " KiB, but its machine has ", settings.memory_bytes >> 10, " KiB, and a margin of ",
+           kMarginBytes >> 10);
+    }
+    if (settings.open_files != 0 &&
+        std::cmp_greater(node.disk().open_files(), settings.open_files)) {
+      Fail("machine-limits", node, "has ", node.disk().open_files(),
+           " open files, but its machine allows ", settings.open_files);
+    }
+  }
+
+ private:
+  // For the caches of SQLite and Zstandard, which do not shrink with the machine, and for differences between builds.
+  static constexpr std::int64_t kMarginBytes = 4 << 20;
+};
+
+// A counter that has drifted stays wrong, so it is enough to recount now and then.
+class CounterChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { steps_left_ = 0; }
+
+  void StepDone(const SimNode& node) override {
+    if (steps_left_-- == 0) {
+      steps_left_ = 16 + RecountLog(node);
+      steps_left_ += RecountHistory(node);
+      steps_left_ += RecountSessions(node);
+    }
+  }
+
+ private:
+  static void Compare(const SimNode& node, const char* what, std::uint64_t counter,
+                      std::uint64_t recount) {
+    if (counter != recount) {
+      Fail("counters", node, "counts ", counter, " ", what, ", but has ", recount);
+    }
+  }
+
+  // These return the number of items that they have visited.
+  static std::uint64_t RecountLog(const SimNode& node) {
+    const raft::Node& raft = RaftOf(node);
+    const raft::Log& log = raft.log();
+    std::uint64_t bytes = 0;
+    std::uint64_t uncommitted = 0;
+    for (Index index = log.first_index(); index <= log.last_index(); index = index.Next()) {
+      const raft::Entry& entry = log.At(index);
+      bytes += entry.payload.size();
+      const bool is_uncommitted = index > raft.commit_index() && entry.term == raft.current_term();
+      uncommitted += is_uncommitted ? entry.payload.size() : 0;
+    }
+    Compare(node, "bytes in its log", log.bytes(), bytes);
+    if (raft.role() == Role::kLeader) {
+      Compare(node, "uncommitted bytes", raft.uncommitted_bytes(), uncommitted);
+    }
+    return log.last_index().value - log.base().index.value;
+  }
+
+  static std::uint64_t RecountHistory(const SimNode& node) {
+    const kv::History& history = node.replica().machine().store().history();
+    std::map<std::string_view, const kv::Key*> keys;
+    history.Walk({{}, std::string(kv::kNoEnd)}, Revision(), [&keys](const kv::Version& version) {
+      return keys.emplace(version.key->key(), version.key).second;
+    });
+    Compare(node, "keys", history.size(), keys.size());
+    for (const kv::Version* change = history.ChangeFrom({Revision{1}, 0}); change != nullptr;
+         change = kv::Versions::Next(change)) {
+      keys.emplace(change->key->key(), change->key);
+    }
+    std::uint64_t versions = 0;
+    std::uint64_t live_bytes = 0;
+    std::uint64_t past_bytes = 0;
+    std::uint64_t absent = 0;
+    std::uint64_t key_bytes = 0;
+    std::uint64_t live_key_bytes = 0;
+    for (const auto& [name, key] : keys) {
+      key_bytes += kv::History::kKeyOverheadBytes + name.size();
+      live_key_bytes += key->newest->is_delete() ? 0 : name.size();
+      for (const kv::Version* version = key->newest; version != nullptr; version = version->older) {
+        ++versions;
+        (version == key->newest && !version->is_delete() ? live_bytes : past_bytes) +=
+            version->bytes();
+        absent += version->has_value() ? 0U : 1U;
+      }
+    }
+    Compare(node, "bytes of current versions", history.live_bytes(), live_bytes);
+    Compare(node, "bytes of past versions", history.past_bytes(), past_bytes);
+    Compare(node, "bytes of keys", history.key_bytes(), key_bytes);
+    Compare(node, "bytes of current keys", history.live_key_bytes(), live_key_bytes);
+    Compare(node, "values that are only on disk", history.cache().absent(), absent);
+    std::uint64_t cached_bytes = 0;
+    for (const kv::CachedValue& cached : history.cache().stored()) {
+      cached_bytes += kv::ValueCache::kOverheadBytes + cached.value.size();
+    }
+    Compare(node, "bytes in its cache", history.cache().bytes(), cached_bytes);
+    return versions;
+  }
+
+  static std::uint64_t RecountSessions(const SimNode& node) {
+    const kv::Machine& machine = node.replica().machine();
+    const auto sessions = machine.ListSessions();
+    std::uint64_t bytes = 0;
+    for (const kv::SessionInfo& session : sessions) {
+      bytes += session.reply_bytes;
+    }
+    Compare(node, "bytes of saved responses", machine.session_reply_bytes(), bytes);
+    return sessions.size();
+  }
+
+  std::uint64_t steps_left_ = 0;
+};
+
+}  // namespace
+
+void Checkers::AddUsageCheckers() {
+  AddToAll<MachineLimitChecker>();
+  AddToEach<CounterChecker>();
+}
+
+}  // namespace lockstep::sim

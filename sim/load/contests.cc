@@ -1,0 +1,140 @@
+#include "sim/load/contests.h"
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "sim/base/violation.h"
+
+namespace lockstep::sim {
+namespace {
+
+namespace pb = etcdserverpb;
+using ContestCalls = std::vector<std::unique_ptr<net::CallStream>>;
+
+// More than the memory for large responses admits.
+constexpr int kPausedContestants = 4;
+
+Duration ElectionTimeouts(const Contest& contest, std::int64_t count) {
+  return Microseconds(count * contest.settings.election_timeout_us);
+}
+
+void RaceGreedyClients(const Contest& contest, const char* what, const char* method,
+                       const LoadClient::Message& request, int calls, Duration margin = {}) {
+  // Two of each, because one client may get only half of a budget, and an unfair order may depend on their IDs.
+  std::array greedy = {contest.connect(false), contest.connect(false)};
+  Process& process = greedy.front().process();
+  ContestCalls backlog;
+  while (std::ssize(backlog) < calls) {
+    backlog.push_back(greedy.at(backlog.size() % 2).Open(method, request));
+  }
+  process.Sleep(Network::kPerfectDelayMax);
+  const Instant began = process.Now();
+  ContestCalls modest;
+  while (modest.size() < 2) {
+    modest.push_back(contest.connect(false).Open(method, request));
+  }
+  const auto await = [&](const ContestCalls& all) {
+    for (const auto& call : all) {
+      call->Read(began + ElectionTimeouts(contest, 30));
+    }
+    return process.Now() - began;
+  };
+  const Duration wait = await(modest);
+  const Duration total = await(backlog);
+  if (wait > total / 8 * 7 + margin + Network::kPerfectDelayMax * 4) {
+    throw Violation("fairness", absl::StrCat("at ", greedy.front().address(), ", one ", what,
+                                             " took ", wait.ns / 1'000'000, " ms, while ", calls,
+                                             " of two other clients took ", total.ns / 1'000'000));
+  }
+}
+
+ContestCalls OpenPausedCalls(const Contest& contest, const char* method,
+                             const LoadClient::Message& request, int count) {
+  ContestCalls calls;
+  while (std::ssize(calls) < count) {
+    LoadClient client = contest.connect(true);
+    calls.push_back(client.Open(method, request));
+    client.process().Sleep(ElectionTimeouts(contest, 1) / 10);
+  }
+  return calls;
+}
+
+void ListBesidePausedCalls(const Contest& contest, const char* method,
+                           const LoadClient::Message& request) {
+  const ContestCalls paused = OpenPausedCalls(contest, method, request, kPausedContestants);
+  LoadClient client = contest.connect(false);
+  // A port ends a call that blocks others within four election timeouts.
+  client.Retry("KV/Range", ListRequest(contest.prefix, /*is_descending=*/true),
+               ElectionTimeouts(contest, std::int64_t{3} * kPausedContestants));
+}
+
+// However many calls wait for memory, they must take nothing that a small one needs.
+void GetBesideCrowd(const Contest& contest, const char* method,
+                    const LoadClient::Message& request) {
+  constexpr std::int64_t kMemoryPerClient = 32 << 10;
+  pb::RangeRequest get;
+  get.set_key(contest.prefix);
+  get.set_serializable(true);
+  ContestCalls crowd;
+  while (std::ssize(crowd) < contest.settings.memory_bytes / kMemoryPerClient) {
+    crowd.push_back(contest.connect(true).Open(method, request));
+    LoadClient client = contest.connect(false);
+    const Instant began = client.process().Now();
+    client.Call("KV/Range", get);
+    if (const Duration wait = client.process().Now() - began; wait > ElectionTimeouts(contest, 2)) {
+      throw Violation("fairness", absl::StrCat("a get took ", wait.ns / 1'000'000, " ms beside ",
+                                               crowd.size(), " paused calls of ", method));
+    }
+  }
+}
+
+}  // namespace
+
+void CompeteWithGreedyClients(const Contest& contest) {
+  pb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
+  // Reads get their first slice in the order of their arrival.
+  const Duration slice{contest.settings.slice_units * contest.settings.work_unit_ns};
+  RaceGreedyClients(contest, "list", "KV/Range", list, 12, slice * 12);
+  // Much work for a small response.
+  pb::TxnRequest scan;
+  list.set_min_mod_revision(INT64_MAX);
+  while (scan.success_size() * contest.settings.saturated_keys < 512 && scan.success_size() < 64) {
+    *scan.add_success()->mutable_request_range() = list;
+  }
+  RaceGreedyClients(contest, "scan", "KV/Txn", scan, 10);
+  pb::PutRequest put;
+  put.set_key(contest.prefix);
+  put.mutable_value()->assign(static_cast<std::size_t>(contest.settings.saturated_value_bytes),
+                              'x');
+  RaceGreedyClients(contest, "put", "KV/Put", put, 48);
+  pb::RangeRequest get;
+  get.set_key(contest.prefix);
+  RaceGreedyClients(contest, "get", "KV/Range", get, 96);
+}
+
+void CompeteWithPausedClients(const Contest& contest) {
+  GetBesideCrowd(contest, "KV/Range", ListRequest(contest.prefix, /*is_descending=*/true));
+  ListBesidePausedCalls(contest, "KV/Range", ListRequest(contest.prefix, /*is_descending=*/true));
+  ListBesidePausedCalls(contest, "KV/Txn", WritingListRequest(contest.prefix));
+  ListBesidePausedCalls(contest, "KV/RangeStream", ListRequest(contest.prefix, false));
+
+  LoadClient client = contest.connect(false);
+  pb::DeleteRangeRequest removal;
+  pb::DeleteRangeResponse removed;
+  client.Call("KV/DeleteRange", *SetPrefix(contest.prefix, &removal), &removed);
+  pb::WatchRequest watch = PrefixWatchRequest(contest.prefix, /*with_previous=*/true);
+  watch.mutable_create_request()->set_start_revision(removed.header().revision());
+  const ContestCalls paused =
+      OpenPausedCalls(contest, "Watch/Watch", watch, 2 * kPausedContestants);
+  const auto stream = client.Open("Watch/Watch", watch);
+  for (pb::WatchResponse response; response.events().empty() && !response.canceled();) {
+    client.Read(*stream, &response);
+  }
+}
+
+}  // namespace lockstep::sim

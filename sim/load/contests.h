@@ -1,0 +1,27 @@
+// Clients that compete for one resource of one member. Both functions throw Violation if a client starves.
+
+#ifndef LOCKSTEP_SIM_LOAD_CONTESTS_H_
+#define LOCKSTEP_SIM_LOAD_CONTESTS_H_
+
+#include <functional>
+#include <string>
+
+#include "sim/load/load_client.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim {
+
+struct Contest {
+  const Settings& settings;
+  std::string prefix;  // of the saturated phase's keys
+  std::function<LoadClient(bool is_paused)> connect;
+};
+
+// For each kind of request, two clients send many at once. Single ones of other clients must not wait for them all.
+void CompeteWithGreedyClients(const Contest& contest);
+// For each kind of response, paused clients take the memory and stay. Another client must get its own. Deletes the keys.
+void CompeteWithPausedClients(const Contest& contest);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_LOAD_CONTESTS_H_

@@ -1,0 +1,435 @@
+#include "sim/world/saturation.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <numeric>
+#include <string>
+#include <utility>
+
+#include "core/memory/ledger.h"
+#include "sim/base/heap.h"
+#include "sim/check/checker.h"
+#include "sim/load/administration.h"
+#include "sim/world/liveness.h"
+#include "sim/world/world.h"
+#include "storage/state/value_file.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Caches and buffers may grow during the first rounds, and may still hold what the last ones have allocated.
+constexpr std::size_t kWarmUpRounds = 2;
+constexpr std::size_t kRecentRounds = 2;
+constexpr std::size_t kComparedRoundsMin = 3;
+
+std::vector<std::string> ClientAddresses(const World& world, const std::vector<NodeId>& members) {
+  std::vector<std::string> addresses;
+  addresses.reserve(members.size());
+  for (const NodeId id : members) {
+    addresses.push_back(world.node(id).addresses().client.ToString());
+  }
+  return addresses;
+}
+
+std::uint64_t TotalOf(const std::vector<std::uint64_t>& counts) {
+  return std::accumulate(counts.begin(), counts.end(), std::uint64_t{0});
+}
+
+std::uint64_t BytesInValueFiles(const Disk& disk) {
+  std::uint64_t bytes = 0;
+  for (const std::string& name : disk.List()) {
+    bytes += storage::ValueFileNumber(name) ? disk.Content(name).size() : 0;
+  }
+  return bytes;
+}
+
+void CheckFairness(const char* client, const std::vector<std::uint64_t>& calls) {
+  for (std::size_t i = 0; i < calls.size(); ++i) {
+    if (calls[i] < TotalOf(calls) / calls.size() / 4) {
+      throw Violation("fairness", Sentence(client, " ", i + 1, " of ", calls.size(), " completed ",
+                                           calls[i], " of ", TotalOf(calls),
+                                           " calls, less than a quarter of an equal share"));
+    }
+  }
+}
+
+}  // namespace
+
+Saturation::Saturation(World& world, Scheduler& scheduler, const Random& random)
+    : world_(world),
+      settings_(world.plan().settings),
+      election_timeout_(Microseconds(settings_.election_timeout_us)),
+      members_(world.HealthyNodes(/*only_members=*/true)),
+      load_(settings_, scheduler, world.calls(), ClientAddresses(world, members_), random) {}
+
+void Saturation::Run() {
+  std::map<NodeId, Usage> before;
+  for (const NodeId id : members_) {
+    before[id] = UsageOf(id);
+    world_.node(id).AddListener(this);
+    world_.node(id).machine().latency.RestoreSpeeds();
+    for (const NodeId peer : members_) {
+      world_.network().Narrow(id, peer,
+                              static_cast<std::uint64_t>(settings_.link_bytes_per_second));
+    }
+  }
+  terms_ = world_.judge().terms_led();
+  if (settings_.auth != 0) {
+    RunScript(members_.front(), EnableAuthentication);
+  }
+  load_.StartFilling();
+  AwaitClients();
+  RunRounds();
+  CheckShares();
+  load_.Disconnect();
+  if (settings_.absence_us != 0 && members_.size() >= 3) {
+    CheckCatchUp();
+  }
+  if (settings_.contests != 0 && settings_.memory_bytes != 0) {
+    load_.StartContests();
+    AwaitClients();
+  }
+  if (settings_.bulk_keys != 0) {
+    load_.StartBulkRequests();
+    AwaitClients();
+  }
+  if (settings_.filling_key_bytes != 0 && settings_.memory_bytes != 0) {
+    load_.StartExhaustingMemory();
+    AwaitClients();
+  }
+  CheckRelease(before);
+  CheckLeaderIsStable();
+}
+
+void Saturation::CheckLeaderIsStable() const {
+  if (world_.judge().terms_led() != terms_) {
+    throw Violation("stable-leader",
+                    "the leader changed in the saturated phase:\n" + PostMortem(world_));
+  }
+}
+
+void Saturation::Sends(const SimNode&, const raft::Message& message, std::uint64_t) {
+  if (const auto* const snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+    snapshots_.insert(snapshot->part.last_included.index);
+  }
+}
+
+void Saturation::RunFor(Duration time) { world_.RunUntil(world_.now() + time); }
+
+// Every call has a timeout.
+void Saturation::AwaitClients() {
+  load_.Stop();
+  while (!load_.idle()) {
+    world_.Step();
+  }
+}
+
+void Saturation::RunScript(NodeId member, std::function<void(LoadClient&)> script) {
+  load_.StartScript(world_.node(member).addresses().client.ToString(), std::move(script));
+  AwaitClients();
+}
+
+void Saturation::AwaitRecovery() {
+  const SimTime since = world_.now();
+  do {
+    RunFor(election_timeout_);
+    CheckLiveness(world_, since);
+  } while (!world_.Settled() && world_.MajorityIsLeft());
+}
+
+// A node keeps its latest slow requests. With only the few of a fault, that list would still grow in the last round.
+void Saturation::CauseSlowRequests() {
+  for (const NodeId id : members_) {
+    SimNode& node = world_.node(id);
+    node.machine().latency.StallDisk(world_.now() + node.flags().slow_request * 3 / 2);
+    load_.StartSteadyWrites(node.addresses().client.ToString(), Milliseconds(1));
+  }
+  RunFor(Milliseconds(6));
+  AwaitClients();
+  AwaitRecovery();
+}
+
+void Saturation::RepeatFaults(std::int64_t round) {
+  CheckLeaderIsStable();
+  const NodeId leader = world_.Leader();
+  const NodeId follower = members_.front() == leader ? members_.back() : members_.front();
+  const auto move_leader = [this](NodeId to) {
+    if (world_.Leader() != to) {
+      RunScript(world_.Leader(),
+                [id = world_.node(to).id()](LoadClient& client) { MoveLeaderTo(client, id); });
+      AwaitRecovery();
+    }
+  };
+  FaultFreePeriod& fault_free = world_.node(leader).machine().world.fault_free;
+  fault_free.BeginDisturbance();
+  for (const Fault& fault : world_.plan().faults) {
+    if (fault.lasts == kForever) {
+      continue;
+    }
+    load_.StartBeforeFault();
+    RunFor(Microseconds(settings_.saturated_round_us / 4));
+    const NodeId target = fault.node == kCurrentLeader ? world_.Leader() : NodeId{fault.node};
+    const std::uint32_t restarts = world_.node(target).restart_count();
+    world_.BeginFault(fault);
+    RunFor(std::max(fault.lasts, Microseconds(settings_.saturated_round_us)));
+    AwaitClients();
+    AwaitRecovery();
+    load_.EndFault();
+    if (world_.node(target).restart_count() != restarts) {
+      restarted_.insert(target);
+    }
+  }
+  CauseSlowRequests();
+  RunScript(follower, [round](LoadClient& client) { AddAndRemoveLearner(client, round); });
+  if (world_.Leader() == leader) {
+    move_leader(follower);
+  }
+  move_leader(leader);
+  fault_free.EndDisturbance(world_.now());
+  terms_ = world_.judge().terms_led();
+}
+
+Saturation::Usage Saturation::UsageOf(NodeId id) const {
+  const SimNode& node = world_.node(id);
+  if (!node.running()) {
+    Fail("stable-leader", node, "stopped in the saturated phase");
+  }
+  const Heap* const heap = node.machine().heap();
+  const MemoryLedger& ledger = node.replica().memory();
+  return {heap == nullptr ? 0 : heap->bytes(), node.disk().BytesInFiles(),
+          BytesInValueFiles(node.disk()),      node.disk().open_files(),
+          ledger.used(MemoryAccount::kData),   ledger.used(MemoryAccount::kRaft)};
+}
+
+Duration Saturation::TimePerPut() const {
+  constexpr std::int64_t kOverheadBytes = 128;
+  constexpr std::int64_t kUnitsPerPut = 8;
+  const std::int64_t bytes = settings_.saturated_value_bytes + kOverheadBytes;
+  const auto transfer = [bytes](std::int64_t rate) {
+    return rate == 0 ? Duration() : Seconds(bytes) / rate;
+  };
+  // Without any limit, the calls in flight and the round trips set the pace.
+  const Duration round_trips = (Network::kPerfectDelayMax * 3 + Latency::kPerfectDiskTimeMax) * 2;
+  // state.db takes a value up to three times: into its write-ahead log, out of it, and into the file.
+  return std::max({transfer(settings_.link_bytes_per_second),
+                   transfer(settings_.disk_bytes_per_second) * 3,
+                   Duration{settings_.work_unit_ns * (kUnitsPerPut + bytes / 512)},
+                   round_trips / Load::kCallsPerWriter});
+}
+
+void Saturation::RunRounds() {
+  std::map<NodeId, std::vector<Usage>> usage;
+  const Index first = world_.judge().canonical().last_index();
+  for (std::int64_t round = 0; round < settings_.saturated_rounds; ++round) {
+    load_.StartRound();
+    RunFor(Microseconds(settings_.saturated_round_us));
+    AwaitClients();
+    if (settings_.repeats_faults != 0) {
+      RepeatFaults(round);
+    }
+    load_.StartCleanup();
+    AwaitClients();
+    RunFor(Seconds(2 * kVisitTtlSeconds));
+    for (const NodeId id : members_) {
+      usage[id].push_back(UsageOf(id));
+      if (Heap* const heap = world_.node(id).machine().heap()) {
+        for (const auto& generation : heap->CountBlocks()) {
+          for (const auto& [bytes, count] : generation) {
+            usage[id].back().blocks[bytes] += count;
+          }
+        }
+        heap->BeginGeneration();
+      }
+    }
+  }
+  // The log has stopped growing only if each round replaces it.
+  const auto rounds = static_cast<std::uint64_t>(settings_.saturated_rounds);
+  const std::uint64_t entries = world_.judge().canonical().last_index().value - first.value;
+  if (rounds >= kWarmUpRounds + kComparedRoundsMin + kRecentRounds &&
+      std::cmp_greater(entries / rounds,
+                       settings_.entries_retained + settings_.checkpoint_entries)) {
+    int growing = 0;
+    for (const NodeId id : members_) {
+      CheckLevelsOff(world_.node(id), usage[id]);
+      if (!restarted_.contains(id)) {
+        CheckLeaks(world_.node(id));
+        // On one node, a buffer may follow two rising peaks by chance.
+        if (const std::size_t bytes = FindGrowingArray(usage[id]); bytes != 0 && ++growing == 2) {
+          Fail("steady-usage", world_.node(id), "has an array that grows with each round, now to ",
+               bytes, " bytes, and so has another node");
+        }
+      }
+    }
+  }
+}
+
+void Saturation::CheckShares() const {
+  const std::int64_t capacity =
+      Microseconds(settings_.saturated_round_us * settings_.saturated_rounds).ns / TimePerPut().ns;
+  if (settings_.writers != 0 && std::cmp_less(TotalOf(load_.puts()), capacity / 3)) {
+    throw Violation("throughput", Sentence("the writers completed ", TotalOf(load_.puts()),
+                                           " puts, less than a third of the ", capacity,
+                                           " that the machines allow"));
+  }
+  CheckFairness("writer", load_.puts());
+  CheckFairness("lister", load_.lists());
+  if (load_.slowest_read() > election_timeout_ * 2) {
+    throw Violation("fairness", Sentence("a get or an event of one key took ",
+                                         load_.slowest_read().ns / 1'000'000,
+                                         " ms, more than two election timeouts"));
+  }
+}
+
+void Saturation::CheckLevelsOff(const SimNode& node, const std::vector<Usage>& rounds) const {
+  const auto check = [&](const char* what, std::uint64_t Usage::*amount, std::uint64_t margin) {
+    std::uint64_t early = 0;
+    for (std::size_t i = 0; i <= kWarmUpRounds; ++i) {
+      early = std::max(early, rounds[i].*amount);
+    }
+    const std::uint64_t late = std::min(rounds.back().*amount, rounds[rounds.size() - 2].*amount);
+    if (late > early + early / 4 + margin) {
+      Fail("steady-usage", node, "has ", late, " ", what, " after ", settings_.saturated_rounds,
+           " equal rounds of work, but had at most ", early, " after the first ",
+           kWarmUpRounds + 1);
+    }
+  };
+  check("bytes of memory", &Usage::heap_bytes, 512 << 10);
+  check("bytes of files", &Usage::disk_bytes, 256 << 10);
+  check("open files", &Usage::open_files, 4);
+  check("bytes in the ledger's account for data", &Usage::data_account, 1 << 10);
+  check("bytes in the ledger's account for Raft", &Usage::raft_account, 128 << 10);
+}
+
+// Equal work leaks equal blocks. This finds a leak of a few bytes, which the total would hide.
+void Saturation::CheckLeaks(const SimNode& node) const {
+  const Heap* const heap = node.machine().heap();
+  if (heap == nullptr) {
+    return;
+  }
+  const auto generations = heap->CountBlocks();
+  if (std::ssize(generations) <= settings_.saturated_rounds) {
+    Fail("stable-leader", node, "stopped in the saturated phase");
+  }
+  const auto begin = generations.begin() + kWarmUpRounds;
+  const auto end = generations.begin() + settings_.saturated_rounds - kRecentRounds;
+  for (const auto& [bytes, count] : *begin) {
+    if (std::all_of(begin, end,
+                    [size = bytes](const auto& blocks) { return blocks.contains(size); })) {
+      Fail("steady-usage", node, "leaks blocks of ", bytes, " bytes: it still holds ", count,
+           " from round ", kWarmUpRounds + 1, ", and some from each of the next ", end - begin - 1);
+    }
+  }
+}
+
+// A leak into an array leaves no old blocks. Instead, one block is replaced by one of twice its size whenever the number
+// of rounds has doubled.
+std::size_t Saturation::FindGrowingArray(const std::vector<Usage>& rounds) {
+  constexpr std::size_t kBytesMin = 256;  // the numbers of smaller blocks vary too much
+  const std::size_t first = (rounds.size() + 1) / 4 - 1;
+  for (const auto& each : rounds[first].blocks) {
+    const std::size_t bytes = each.first;
+    const auto change = [&](std::size_t round, std::size_t size) {
+      const auto count = [size](const Usage& usage) {
+        return usage.blocks.contains(size) ? static_cast<std::int64_t>(usage.blocks.at(size)) : 0;
+      };
+      return count(rounds[round]) - count(rounds[round - 1]);
+    };
+    using Changes = std::array<std::int64_t, 3>;
+    std::vector<Changes> steps;
+    std::vector<std::size_t> times;
+    for (std::size_t i = first + 1; i < rounds.size(); ++i) {
+      const Changes step = {change(i, bytes), change(i, 2 * bytes), change(i, 4 * bytes)};
+      if (step != Changes()) {
+        steps.push_back(step);
+        times.push_back(i);
+      }
+    }
+    if (bytes >= kBytesMin && steps == std::vector<Changes>{{-1, 1, 0}, {0, -1, 1}} &&
+        times[1] / 2 == times[0]) {
+      return 4 * bytes;
+    }
+  }
+  return 0;
+}
+
+void Saturation::CheckCatchUp() {
+  const NodeId leader = world_.Leader();
+  const NodeId absent = members_[members_.front() == leader ? 1 : 0];
+  SimNode& follower = world_.node(absent);
+  const Duration absence = Microseconds(settings_.absence_us);
+  snapshots_.clear();
+  load_.StartSteadyWrites(world_.node(members_.back()).addresses().client.ToString(),
+                          TimePerPut() * 3);
+  world_.BeginFault(
+      {.at = world_.now(), .kind = FaultKind::kIsolate, .node = absent.value, .lasts = absence});
+  follower.Crash();
+  RunFor(absence);
+  follower.Start();
+  // The writes take a third of the capacity. Another third must be enough for all that the follower lacks.
+  const Duration transfer = Seconds(settings_.saturated_keys) /
+                            settings_.snapshot_bytes_per_second * settings_.saturated_value_bytes;
+  // The data keeps its size. A transfer may pin the files that exist now, but not those that replace each other later.
+  const std::uint64_t value_bytes_max =
+      BytesInValueFiles(world_.node(leader).disk()) +
+      4 * (world_.node(leader).config().checkpoint_bytes +
+           static_cast<std::uint64_t>(Load::kPutsPerCompaction * settings_.saturated_value_bytes)) +
+      (1 << 20);
+  const Duration bound = (absence + transfer) * 2 + TimePerPut() * 6 * settings_.saturated_keys +
+                         election_timeout_ * 8;
+  const SimTime limit = world_.now() + bound;
+  for (bool is_current = false; !is_current;) {
+    const Index committed = world_.judge().canonical().last_index();
+    RunFor(election_timeout_ / 2);
+    is_current = follower.running() && follower.replica().machine().applied_index() >= committed;
+    const std::size_t allowed = settings_.spills_log == 2 ? 0 : 1;
+    if (snapshots_.size() > allowed) {
+      Fail("catch-up", follower, "was sent ", snapshots_.size(),
+           " snapshots after a reboot, but needs ", allowed);
+    }
+    if (const std::uint64_t bytes = BytesInValueFiles(world_.node(leader).disk());
+        bytes > value_bytes_max) {
+      Fail("steady-usage", world_.node(leader), "has ", bytes,
+           " bytes of value files while a follower catches up, but its data needs at most ",
+           value_bytes_max);
+    }
+    if (!is_current && world_.now() > limit) {
+      Fail("catch-up", follower, "has not caught up in ", bound.ns / 1'000'000,
+           " ms, although the writes take only a third of its capacity:\n", PostMortem(world_));
+    }
+  }
+  AwaitClients();
+}
+
+void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
+  // An entry erases a fixed number of versions, which does not shrink with the machine's speed.
+  for (const NodeId id : members_) {
+    world_.node(id).machine().latency.MakePerfect();
+  }
+  load_.StartDeletingAll();
+  AwaitClients();
+  RunFor(election_timeout_ * 10);
+  for (const NodeId id : members_) {
+    const Usage usage = UsageOf(id);
+    const auto check = [&](const char* what, std::uint64_t Usage::*amount, std::uint64_t margin) {
+      if (usage.*amount > before.at(id).*amount + margin) {
+        Fail("steady-usage", world_.node(id), "has ", usage.*amount, " ", what,
+             " after all keys of the saturated phase were deleted, but had ", before.at(id).*amount,
+             " before it");
+      }
+    };
+    // The log and the caches stay filled. Only bulk keys fill the cache of decompressed values.
+    check("bytes of memory", &Usage::heap_bytes,
+          static_cast<std::uint64_t>(settings_.memory_bytes / 8 +
+                                     (settings_.bulk_keys == 0 ? 2 << 20 : 5 << 20)));
+    check("bytes of value files", &Usage::value_file_bytes,
+          4 * world_.node(id).config().checkpoint_bytes + (1 << 20));
+    check("bytes in the ledger's account for data", &Usage::data_account, 4 << 10);
+    if (const auto names = world_.node(id).disk().ListDeletedOpenFiles(); !names.empty()) {
+      Fail("steady-usage", world_.node(id), "is at rest, but keeps the deleted file ",
+           names.front(), " open");
+    }
+  }
+}
+
+}  // namespace lockstep::sim

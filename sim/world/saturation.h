@@ -1,0 +1,75 @@
+// The saturated phase: clients ask for more than the machines can do (docs/simulator/saturation.md).
+
+#ifndef LOCKSTEP_SIM_WORLD_SATURATION_H_
+#define LOCKSTEP_SIM_WORLD_SATURATION_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <vector>
+
+#include "sim/load/load.h"
+#include "sim/machine/node.h"
+#include "sim/machine/node_listener.h"
+
+namespace lockstep::sim {
+
+class World;
+
+class Saturation final : private NodeListener {
+ public:
+  // REQUIRES: the world is at rest, and has a leader. This must live as long as its nodes run.
+  Saturation(World& world, Scheduler& scheduler, const Random& random);
+
+  // Throws as World::Run() does.
+  void Run();
+
+ private:
+  struct Usage {
+    std::uint64_t heap_bytes = 0;
+    std::uint64_t disk_bytes = 0;
+    std::uint64_t value_file_bytes = 0;
+    std::uint64_t open_files = 0;
+    std::uint64_t data_account = 0;
+    std::uint64_t raft_account = 0;
+    std::map<std::size_t, std::uint64_t> blocks = {};  // of the heap, by size
+  };
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
+
+  void RunFor(Duration time);
+  void AwaitClients();
+  void RunScript(NodeId member, std::function<void(LoadClient&)> script);
+  void RunRounds();
+  // See Settings::repeats_faults. The same member leads afterwards.
+  void RepeatFaults(std::int64_t round);
+  void CauseSlowRequests();
+  void AwaitRecovery();
+  void CheckLeaderIsStable() const;
+  Usage UsageOf(NodeId id) const;
+  void CheckShares() const;
+  void CheckLevelsOff(const SimNode& node, const std::vector<Usage>& rounds) const;
+  void CheckLeaks(const SimNode& node) const;
+  // Returns its size, or 0.
+  static std::size_t FindGrowingArray(const std::vector<Usage>& rounds);
+  void CheckCatchUp();
+  // Deletes all data, after which each node must give back what it has taken.
+  void CheckRelease(const std::map<NodeId, Usage>& before);
+  // The time of one put on the slowest of link, disk and CPU.
+  Duration TimePerPut() const;
+
+  World& world_;
+  const Settings& settings_;
+  const Duration election_timeout_;
+  const std::vector<NodeId> members_;
+  Load load_;
+  std::size_t terms_ = 0;       // with a leader, until the last fault
+  std::set<NodeId> restarted_;  // by a repeated fault
+  std::set<Index> snapshots_;   // that were sent
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_WORLD_SATURATION_H_

@@ -1,0 +1,96 @@
+// Writes whose cost is far greater than their size, on replicas with a memory limit.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/memory/ledger.h"
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+class ReplicaMemoryTest : public testing::Test {
+ protected:
+  static constexpr std::uint64_t kLimit = 4 << 20;
+  static constexpr std::size_t kValueBytes = 50'000;
+
+  void Fill(int keys) {
+    for (int i = 0; i < keys; ++i) {
+      cluster_.Put(leader_, "k" + std::to_string(i), std::string(kValueBytes, 'v'));
+    }
+    cluster_.Run(Seconds(1));
+  }
+  RequestId Submit(std::vector<kv::Operation> operations, std::uint64_t client = 1) {
+    return cluster_.Submit(leader_, kv::Transact{.transaction = {{}, std::move(operations), {}}},
+                           Seconds(30), false, false, {}, client);
+  }
+  RequestId SubmitCopies(int keys) {
+    std::vector<kv::Operation> copies;
+    while (std::ssize(copies) < keys) {
+      copies.emplace_back(kv::Put{.key = "k" + std::to_string(copies.size()),
+                                  .without_previous = true,
+                                  .keeps_value = true});
+    }
+    return Submit(std::move(copies));
+  }
+  bool IsRefused(RequestId id) {
+    cluster_.Run(Seconds(1));
+    return std::holds_alternative<Refusal>(cluster_.replies().at(id));
+  }
+  Replica& leader() { return cluster_.replica(leader_); }
+
+  Replicas cluster_{3, [](ReplicaConfig& config) {
+                      WithIncarnations(config);
+                      config.memory_bytes_max = kLimit;
+                      config.limits.request_bytes_max = config.limits.value_bytes_max = 64 << 10;
+                      config.checkpoint_entries = config.raft.entries_retained = 1;
+                    }};
+  const std::uint64_t leader_ = cluster_.Leader();
+};
+
+TEST_F(ReplicaMemoryTest, AnEntryCopiesAtMostAThirtySecondOfTheLimit) {
+  Fill(3);
+  EXPECT_FALSE(IsRefused(SubmitCopies(2)));
+  EXPECT_TRUE(IsRefused(SubmitCopies(3)));
+}
+
+TEST_F(ReplicaMemoryTest, CopiesCountTheValuesThatAreStillInTheLog) {
+  Fill(2);
+  Submit({kv::Put{"k2", std::string(kValueBytes, 'v')}});
+  EXPECT_TRUE(IsRefused(SubmitCopies(3)));
+}
+
+TEST_F(ReplicaMemoryTest, AWriteWhoseResponseCannotFitChangesNothing) {
+  Fill(50);
+  EXPECT_TRUE(IsRefused(Submit({kv::DeleteRange{.keys = {"k", "l"}}})));
+  EXPECT_EQ(leader().machine().key_count(), 50U);
+  EXPECT_FALSE(IsRefused(Submit({kv::DeleteRange{.keys = {"k", "l"}, .without_previous = true}})));
+  EXPECT_EQ(leader().machine().key_count(), 0U);
+}
+
+TEST_F(ReplicaMemoryTest, AWriteWaitsForAnUnreadResponseAndDelaysNoOther) {
+  Fill(25);
+  const std::vector<kv::Operation> list = {kv::Put{"a", "v"}, kv::Range{.keys = {"k", "l"}}};
+  const RequestId unread = Submit(list, 1);
+  EXPECT_FALSE(IsRefused(unread));
+  const RequestId waiting = Submit(list, 2);
+  EXPECT_FALSE(IsRefused(Submit({kv::Put{"b", "v"}}, 3)));
+  EXPECT_FALSE(cluster_.HasReply(waiting));
+  leader().ResponseTaken(unread);
+  EXPECT_FALSE(IsRefused(waiting));
+  leader().ResponseTaken(waiting);
+  EXPECT_EQ(leader().memory().used(MemoryAccount::kLargeResponses), 0U);
+}
+
+TEST_F(ReplicaMemoryTest, TheCacheStaysWithinTheLimitWhateverItsSetting) {
+  Fill(100);
+  EXPECT_LT(leader().machine().cache().bytes(), kLimit / 3);
+}
+
+}  // namespace
+}  // namespace lockstep

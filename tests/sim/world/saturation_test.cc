@@ -1,0 +1,100 @@
+// Makes a healthy node waste memory or time, and expects the saturated phase to report it.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "sim/base/heap.h"
+#include "sim/plan/generate/draw.h"
+#include "sim/plan/plan.h"
+#include "sim/world/world.h"
+#include "tests/sim/helpers.h"
+
+namespace lockstep::sim {
+namespace {
+
+class SaturationTest : public testing::Test, public NodeListener {
+ protected:
+  // Runs the first seed that has `setting`, and calls `bug` for each request at the first node.
+  std::string PropertyBrokenBy(std::int64_t Settings::*setting, std::function<void(World&)> bug) {
+    Plan plan;
+    for (std::uint64_t seed = 1; plan.settings.*setting == 0; ++seed) {
+      plan = DrawPlan(seed);
+    }
+    plan.settings.repeats_faults = 0;  // a fault could restart that node
+    Trace trace;
+    World world(plan, trace);
+    on_request_ = [&] { bug(world); };
+    world.node(kA).AddListener(this);
+    return Broken([&] {
+      world.Start();
+      world.Run();
+    });
+  }
+
+  static std::string Allocate(World& world, std::size_t bytes) {
+    const HeapScope scope(world.node(kA).machine().heap());
+    std::string block(bytes, 'x');
+    return block;
+  }
+
+  std::deque<std::string> blocks_;
+
+ private:
+  void RequestArrives(const SimNode&, const Request&) override { on_request_(); }
+
+  std::function<void()> on_request_;
+};
+
+TEST_F(SaturationTest, ALeakOfAFewBytesIsFound) {
+  if (!Heap::IsMeasurable()) {
+    GTEST_SKIP() << "the allocator has no hooks";
+  }
+  EXPECT_EQ(PropertyBrokenBy(&Settings::visitors,
+                             [this](World& world) { blocks_.push_back(Allocate(world, 20)); }),
+            "steady-usage");
+}
+
+TEST_F(SaturationTest, ABoundedCacheIsNoLeak) {
+  EXPECT_EQ(PropertyBrokenBy(&Settings::visitors,
+                             [this](World& world) {
+                               blocks_.push_front(Allocate(world, 1000));
+                               blocks_.resize(10);
+                             }),
+            "");
+}
+
+TEST_F(SaturationTest, APeakWithinOneStepIsFound) {
+  if (!Heap::IsMeasurable()) {
+    GTEST_SKIP() << "the allocator has no hooks";
+  }
+  EXPECT_EQ(PropertyBrokenBy(&Settings::memory_bytes,
+                             [this](World& world) {
+                               blocks_.push_back(Allocate(world, 16 << 20));
+                               blocks_.clear();
+                             }),
+            "machine-limits");
+}
+
+TEST_F(SaturationTest, ReplicationAtAFifthOfTheLinksSpeedIsFound) {
+  const auto slow_down = [](World& world) {
+    const auto speed = static_cast<std::uint64_t>(world.plan().settings.link_bytes_per_second);
+    for (const NodeId from : {kA, kB, kC}) {
+      for (const NodeId to : {kA, kB, kC}) {
+        world.network().Narrow(from, to, speed / 5);
+      }
+    }
+  };
+  EXPECT_EQ(PropertyBrokenBy(&Settings::visitors, slow_down), "throughput");
+}
+
+TEST_F(SaturationTest, ANodeRecoversFromAFullIndex) {
+  EXPECT_EQ(PropertyBrokenBy(&Settings::filling_key_bytes, [](World&) {}), "");
+}
+
+}  // namespace
+}  // namespace lockstep::sim
