@@ -96,7 +96,7 @@ struct ReplicaConfig {
 
   // Reads that take more memory than this run one at a time. 0: no limit.
   std::uint64_t exclusive_read_bytes = 0;
-  // Without memory_bytes_max, a read is refused if it and the index together take about this much. 0: no limit.
+  // Such a read is refused if it and the index together take more memory than this. 0: no limit.
   std::uint64_t read_and_index_bytes_max = 0;
 
   // Once in each interval, history is compacted to this number of revisions. 0: no limit.

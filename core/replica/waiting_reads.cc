@@ -132,11 +132,13 @@ kv::Task<std::optional<kv::CommandError>> ReserveResult(const Read& read,
 struct WaitingReads::Running {
   Running(ValueLoads* loads, const kv::Machine& machine, const kv::Work::Limits& limits,
           RequestId id)
-      : work(loads, machine.store().history(), machine.revision(), limits, id) {}
+      : work(loads, machine.store().history(), machine.revision(), limits, id),
+        index_bytes(machine.store().history().bytes()) {}
 
   bool IsPreemptedBy(Revision compacted) const { return !oldest || compacted > *oldest; }
 
   ValueLoads::Work work;
+  std::uint64_t index_bytes;  // at the start
   ReadResult result;
   kv::Task<std::optional<kv::CommandError>> task;
   std::optional<Revision> oldest;  // OldestNeeded()
@@ -144,9 +146,10 @@ struct WaitingReads::Running {
   bool has_paused = false;         // at the end of a slice
 };
 
-WaitingReads::WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits,
-                           MemoryQueue budget, ValueLoads* loads)
+WaitingReads::WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
+                           const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads)
     : response_bytes_max_(response_bytes_max),
+      read_and_index_bytes_max_(read_and_index_bytes_max),
       limits_(limits),
       budget_(std::move(budget)),
       loads_(loads),
@@ -491,15 +494,20 @@ std::uint64_t WaitingReads::MemoryOf(const Read& read, const kv::Work& work) con
   return read.is_buffered && bytes >= limits_.large_bytes ? 2 * bytes : bytes;
 }
 
-bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const kv::Work& work,
+bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const Running& running,
                            Requests& requests) {
+  const kv::Work& work = running.work;
   const std::uint64_t memory = awaited.reserves_result
                                    ? MemoryOfResult(*awaited.resumes, work.memory_bytes())
                                    : MemoryOf(awaited.read, work);
   if (memory < limits_.large_bytes) {
     return true;
   }
-  const std::uint64_t left = budget_.Attainable(LaneOf(awaited));
+  std::uint64_t left = budget_.Attainable(LaneOf(awaited));
+  if (const std::uint64_t cap = read_and_index_bytes_max_;
+      cap != 0 && !awaited.reserves_result && budget_.IsExclusive(LaneOf(awaited), memory)) {
+    left = std::min(left, cap - std::min(cap, running.index_bytes));
+  }
   if (memory > std::max(left, budget_.HeldBytes(id))) {
     Finish(id,
            ResponseTooLarge("the request needs " + std::to_string(memory) +
@@ -527,7 +535,7 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
              requests);
       return false;
     }
-    if (!Reserve(id, awaited, work, requests)) {
+    if (!Reserve(id, awaited, running, requests)) {
       return false;
     }
     if (work.is_loading()) {
@@ -561,7 +569,7 @@ void WaitingReads::FinishOrQueue(RequestId id, const AwaitsRead& awaited,
            ResponseTooLarge("the response would have " + std::to_string(bytes) +
                             " bytes; the limit is " + std::to_string(response_bytes_max_)),
            requests);
-  } else if (Reserve(id, awaited, running->work, requests)) {
+  } else if (Reserve(id, awaited, *running, requests)) {
     budget_.Resize(id, MemoryOf(awaited.read, running->work));
     if (awaited.client != 0 && budget_.Holds(id)) {
       requests.Respond(id, std::move(running->result), /*is_counted=*/true);

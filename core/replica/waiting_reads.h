@@ -28,9 +28,10 @@ namespace lockstep {
 
 class WaitingReads {
  public:
-  // A response has at most `response_bytes_max` of keys and values. `loads` must outlive this.
-  WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits, MemoryQueue budget,
-               ValueLoads* loads);
+  // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` caps the memory of a
+  // very large read plus that of the key index; 0 means unlimited. `loads` must outlive this.
+  WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
+               const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads);
   WaitingReads(const WaitingReads&) = delete;
   WaitingReads& operator=(const WaitingReads&) = delete;
   ~WaitingReads();
@@ -102,7 +103,7 @@ class WaitingReads {
   // Reserves the memory that a paused read needs. Returns false if the read was refused, or must restart once memory is
   // available.
   bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, Requests& requests);
-  bool Reserve(RequestId id, const AwaitsRead& awaited, const kv::Work& work, Requests& requests);
+  bool Reserve(RequestId id, const AwaitsRead& awaited, const Running& running, Requests& requests);
   // The memory that a read takes until its client has the response.
   std::uint64_t MemoryOf(const Read& read, const kv::Work& work) const;
   // Responds if the read is complete, and otherwise queues it for its values or its next slice.
@@ -113,6 +114,7 @@ class WaitingReads {
   void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
   std::uint64_t response_bytes_max_;
+  std::uint64_t read_and_index_bytes_max_;
   kv::Work::Limits limits_;
   MemoryQueue budget_;
   ValueLoads* loads_;
