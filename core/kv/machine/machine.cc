@@ -32,6 +32,9 @@ std::size_t SweptBy(const raft::Entry& entry) {
   return is_tick ? kMost : std::min(kMost, kAlways + entry.payload.size() / kPutBytesMin);
 }
 
+// An entry may pause after it has swept this many versions.
+constexpr std::size_t kSweepStep = 128;
+
 }  // namespace
 
 std::optional<Machine> Machine::FromImage(Image image, std::string* error) {
@@ -165,14 +168,15 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
   const CommandView* const command = CommandOf(entry);
   Expected& expected = ExpectedAt(entry.index);
   expected.entry = nullptr;
-  if (audit != nullptr || MayPause(command, entry.time)) {
+  const std::size_t swept = SweptBy(entry);
+  const bool sweeps_long = swept > kSweepStep && store_.history().is_sweeping();
+  if (audit != nullptr || sweeps_long || MayPause(command, entry.time)) {
     keys_before_ = key_count();
     before_ = summary();
   }
   // The entry itself may move during a pause.
   const raft::EntryKind kind = entry.kind;
   const Bytes payload = entry.payload;
-  const std::size_t swept = SweptBy(entry);
   if (auto* transact = std::get_if<TransactView>(&expected.command)) {
     transact->transaction.source = &payload;
   }
@@ -194,7 +198,12 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
       co_await AuditKeys(store_, before_expiry, applied_index_, "", /*expires=*/true, work, audit);
     }
   }
-  work.Spend(store_.Sweep(swept));
+  std::size_t unswept = swept;
+  for (; unswept > kSweepStep && store_.history().is_sweeping(); unswept -= kSweepStep) {
+    work.Spend(store_.Sweep(kSweepStep));
+    co_await work.Pause();
+  }
+  work.Spend(store_.Sweep(unswept));
 
   std::optional<CommandResult> result;
   const Credentials& credentials = expected.credentials;
