@@ -42,15 +42,13 @@ class Replica::Impl {
   Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
        Random random)
       : config_(config),
-        // Reads and the index may take half of a ledger. A message is a value and its predecessor, both encoded.
-        memory_(config.memory_bytes_max != 0 ? config.memory_bytes_max
-                                             : 2 * config.read_and_index_bytes_max,
-                4 * config.limits.request_bytes_max),
+        // A message is a value and its predecessor, both encoded.
+        memory_(config.memory_bytes_max, 4 * config.limits.request_bytes_max),
         node_(std::move(node)),
         machine_(std::move(machine)),
         reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
         applier_(config.slice_units, config.load_bytes, &loads_),
-        reads_(config.read_bytes_max,
+        reads_(config.read_bytes_max, config.read_and_index_bytes_max,
                {config.slice_units, config.load_bytes, config.large_read_bytes},
                {&memory_, config.large_reads_bytes_max, config.large_read_bytes,
                 config.exclusive_read_bytes},
@@ -435,7 +433,10 @@ class Replica::Impl {
   // ---- Processing after each input (impl_apply.cc)
 
   void ProcessAfterInput();
+  // The credentials of the commands that a leader proposes itself.
+  kv::Credentials OwnCredentials() const;
   void CompactIfDue();
+  void EvictSessionsIfDue();
   // Routes again the requests that waited for the applied state to be confirmed as current.
   void ResumeConfirmed();
   // Releases the watches and commands that waited for the replay, a cluster version, a transfer, a checkpoint or a commit.
@@ -496,6 +497,7 @@ class Replica::Impl {
   WritePacer pacer_;
   bool is_paced_ = false;  // as of the last ReleaseHeld(), so that no write overtakes a held one
   Retention retention_;
+  Index last_eviction_;  // no more sessions are evicted until this entry is applied
   Forwarding forwarding_;
   CommitNotice commit_notice_;
   Watches watches_;

@@ -11,6 +11,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/machine/hosted_machine.h"
 #include "core/replica/impl.h"
+#include "core/replica/session_eviction.h"
 
 namespace lockstep {
 
@@ -22,6 +23,7 @@ void Replica::Impl::ProcessAfterInput() {
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
   CompactIfDue();  // before held commands fill the log again
+  EvictSessionsIfDue();
   ReleaseHeld();
   reads_.RetryLeaderless(node_, requests_);
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
@@ -34,6 +36,11 @@ void Replica::Impl::ProcessAfterInput() {
   }
 }
 
+// An entry that is not applied yet may enable authentication.
+kv::Credentials Replica::Impl::OwnCredentials() const {
+  return machine_.rules() >= raft::kRulesWithAuth ? kv::Credentials::Member() : kv::Credentials();
+}
+
 // reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
 void Replica::Impl::CompactIfDue() {
   const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
@@ -42,11 +49,8 @@ void Replica::Impl::CompactIfDue() {
   if (!compact_to || node_.role() != raft::Role::kLeader) {
     return;
   }
-  // An entry that is not applied yet may enable authentication.
-  const kv::Credentials credentials =
-      machine_.rules() >= raft::kRulesWithAuth ? kv::Credentials::Member() : kv::Credentials();
   const auto proposed =
-      node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, credentials), node_.now());
+      node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, OwnCredentials()), node_.now());
   const auto* const position = std::get_if<raft::LogPosition>(&proposed);
   if (position == nullptr) {
     retention_.Refused();
@@ -58,6 +62,23 @@ void Replica::Impl::CompactIfDue() {
              " bytes, more than history-bytes-max, memory-bytes-max, the quota or the disk "
              "allows");
   }
+}
+
+void Replica::Impl::EvictSessionsIfDue() {
+  const std::uint64_t bytes_max = config_.memory_bytes_max / 16;
+  if (bytes_max == 0 || machine_.session_reply_bytes() <= bytes_max ||
+      node_.role() != raft::Role::kLeader || applied() < last_eviction_) {
+    return;
+  }
+  for (const SessionId session : SessionsToEvict(machine_.ListSessions(), bytes_max)) {
+    const auto proposed =
+        node_.Propose(kv::EncodeCommand(kv::CloseSession{session}, OwnCredentials()), node_.now());
+    if (!std::holds_alternative<raft::LogPosition>(proposed)) {
+      break;
+    }
+    proposed_.Close(session);
+  }
+  last_eviction_ = node_.log().last_index();
 }
 
 void Replica::Impl::ResumeConfirmed() {

@@ -3,9 +3,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/kv.pb.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -29,6 +31,36 @@ void ExhaustWatches(LoadClient& client, const Settings& settings) {
   }
   throw Violation("machine-limits",
                   client.address() + " refuses no watch, though they take a quarter of its memory");
+}
+
+// Each session leaves previous values unacknowledged. The values are compressible, so the writes are cheap.
+void ExhaustSessions(LoadClient& client, const Settings& settings) {
+  constexpr std::int64_t kValueBytes = 64 << 10;
+  constexpr std::uint64_t kPutsPerSession = 4;
+  v1::OpenSessionRequest open;
+  open.set_time_to_live_ms(60'000);
+  open.set_forward(true);
+  v1::PutRequest put;
+  put.set_key(kFillingPrefix);
+  put.mutable_value()->assign(kValueBytes, 'x');
+  put.mutable_session()->set_forward(true);
+  std::vector<std::uint64_t> sessions;
+  for (std::int64_t bytes = 0; bytes < settings.memory_bytes * 3 / 2;) {
+    v1::OpenSessionResponse opened;
+    client.Call("/lockstep.v1.Kv/OpenSession", open, &opened);
+    put.mutable_session()->set_id(sessions.emplace_back(opened.session_id()));
+    for (std::uint64_t sequence = 1; sequence <= kPutsPerSession; ++sequence) {
+      put.mutable_session()->set_sequence(sequence);
+      client.Call("/lockstep.v1.Kv/Put", put);
+      bytes += kValueBytes;
+    }
+  }
+  v1::CloseSessionRequest close;
+  close.set_forward(true);
+  for (const std::uint64_t session : sessions) {
+    close.set_session_id(session);
+    client.Call("/lockstep.v1.Kv/CloseSession", close);
+  }
 }
 
 void ExhaustIndex(LoadClient& client, const Settings& settings) {
@@ -56,6 +88,7 @@ void ExhaustIndex(LoadClient& client, const Settings& settings) {
 
 void ExhaustMemory(LoadClient& client, const Settings& settings) {
   ExhaustWatches(client, settings);
+  ExhaustSessions(client, settings);
   ExhaustIndex(client, settings);
   etcdserverpb::DeleteRangeRequest removal;
   client.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));

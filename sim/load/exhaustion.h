@@ -8,7 +8,7 @@
 
 namespace lockstep::sim {
 
-// Adds watches, and then keys. Throws Violation if a limit is missing, comes too early, or outlasts its cause.
+// Adds watches, then sessions, and then keys. Throws Violation if a limit is missing, comes too early, or outlasts its cause.
 // REQUIRES: settings.memory_bytes != 0.
 void ExhaustMemory(LoadClient& client, const Settings& settings);
 

@@ -87,6 +87,31 @@ TEST_F(ReplicaMemoryTest, AWriteWaitsForAnUnreadResponseAndDelaysNoOther) {
   EXPECT_EQ(leader().memory().used(MemoryAccount::kLargeResponses), 0U);
 }
 
+TEST_F(ReplicaMemoryTest, IdleSessionsWithLargeResponsesAreEvicted) {
+  Fill(1);
+  const auto put_in_new_session = [this](const std::string& key) {
+    const auto opened = cluster_.Call(leader_, kv::OpenSession{Seconds(600)});
+    const SessionId session =
+        std::get<kv::SessionOpened>(std::get<kv::CommandResult>(opened)).session;
+    const kv::Put put{key, std::string(kValueBytes, 'v')};
+    cluster_.Call(leader_,
+                  kv::Transact{.session = session, .sequence = 1, .transaction = {{}, {put}, {}}});
+    cluster_.Run(Seconds(1));
+    return session;
+  };
+  const SessionId with_small_response = put_in_new_session("new");
+  SessionId newest;
+  for (int i = 0; i < 20; ++i) {
+    newest = put_in_new_session("k0");
+    for (const std::uint64_t node : {1U, 2U, 3U}) {
+      ASSERT_LE(cluster_.replica(node).machine().session_reply_bytes(), kLimit / 16);
+    }
+  }
+  const std::vector<kv::SessionInfo> open = leader().machine().ListSessions();
+  EXPECT_EQ(open.front().id, with_small_response);
+  EXPECT_EQ(open.back().id, newest);
+}
+
 TEST_F(ReplicaMemoryTest, TheCacheStaysWithinTheLimitWhateverItsSetting) {
   Fill(100);
   EXPECT_LT(leader().machine().cache().bytes(), kLimit / 3);
