@@ -18,7 +18,23 @@ constexpr std::size_t kEntryHeaderBytes = 29;
 
 }  // namespace
 
-void LogBatchWriter::Clear() { bytes_.assign(kLogStateBytes, '\0'); }
+void LogBatchWriter::Clear() {
+  constexpr std::size_t kKeptBytesMax = 2 << 20;
+  if (bytes_.capacity() > kKeptBytesMax) {
+    std::string().swap(bytes_);
+  }
+  bytes_.assign(kLogStateBytes, '\0');
+}
+
+void LogBatchWriter::Reserve(std::span<const raft::Write> writes) {
+  std::size_t bytes = bytes_.size();
+  for (const raft::Write& write : writes) {
+    for (const raft::Entry& entry : write.entries) {
+      bytes += kEntryHeaderBytes + entry.payload.size();
+    }
+  }
+  bytes_.reserve(bytes);
+}
 
 void LogBatchWriter::Append(const raft::Entry& entry) {
   const std::string_view payload = entry.payload.view();

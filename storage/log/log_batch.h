@@ -16,6 +16,7 @@
 #ifndef LOCKSTEP_STORAGE_LOG_LOG_BATCH_H_
 #define LOCKSTEP_STORAGE_LOG_LOG_BATCH_H_
 
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,13 +25,15 @@
 
 namespace lockstep::storage {
 
-// Builds batches, and reuses its buffer.
+// Builds batches, and reuses its buffer unless that is large.
 class LogBatchWriter {
  public:
   LogBatchWriter() { Clear(); }
 
   // Starts a new, empty batch.
   void Clear();
+  // Prevents the copies and the excess capacity of a buffer that grows by doubling.
+  void Reserve(std::span<const raft::Write> writes);
   void Append(const raft::Entry& entry);
   // Returns the encoded batch, which is valid until the next call.
   std::string_view Finish(const raft::HardState& hard_state, const raft::LogPosition& base);

@@ -312,6 +312,7 @@ absl::Status LogStore::Impl::Save(std::span<const raft::Write> writes) {
 }
 
 absl::Status LogStore::Impl::TrySave(std::span<const raft::Write> writes) {
+  batch_.Reserve(writes);
   for (const raft::Write& write : writes) {
     CORE_ASSERT(last_write_ == WriteId() || write.id == last_write_.Next());
     last_write_ = write.id;

@@ -157,6 +157,8 @@ absl::Status ValueFileReaders::TryRead(const Connection& state, const ValueExten
     LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA writable_schema=ON"));
     LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA cell_size_check=ON"));
     LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA cache_size=4"));
+    // SQLite has already allocated 20 pages in one block, which it frees only when the cache is empty.
+    LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA shrink_memory"));
     Statement select =
         connection->Declare("SELECT id, content FROM chunks WHERE id >= ? ORDER BY id");
     taken.push_back({extent.file, std::move(connection), std::move(select)});

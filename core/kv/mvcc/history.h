@@ -147,12 +147,19 @@ class History {
   std::size_t size() const { return tree_.live_count(); }  // keys that are not deleted
   // The approximate memory of keys and versions, without values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
-  // bytes(), plus a reserve for the larger of two events that a follower cannot refuse. Deleting all keys takes a
+  // The memory of the storage's metadata for large values: a record for each block of about 30 kB, or of one value.
+  std::size_t block_bytes() const {
+    constexpr std::size_t kRecordBytes = 150;
+    return kRecordBytes * std::min<std::size_t>((live_bytes_ + past_bytes_) / 30'000,
+                                                versions_.bytes() / sizeof(Version));
+  }
+  // Both, plus a reserve for the larger of two events that a follower cannot refuse. Deleting all keys takes a
   // tombstone for each, and its copy for the disk. Installing a snapshot takes a second index, which can also use the
   // memory of the log and the cache.
   std::size_t reserved_bytes() const {
     constexpr std::size_t kDeleteBytes = 144;
-    return bytes() + std::max(kDeleteBytes * size() + live_key_bytes_, bytes() * 3 / 7);
+    const std::size_t held = bytes() + block_bytes();
+    return held + std::max(kDeleteBytes * size() + live_key_bytes_, held * 3 / 7);
   }
   // The cache is not replicated state, so readers may add loaded values to it.
   ValueCache& cache() const { return cache_; }
