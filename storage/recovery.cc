@@ -147,7 +147,7 @@ absl::Status MakeFilesOf(const LastState& old, const Identity& identity, const r
       NodeStore::Open(folder, vfs, identity, {.incarnation = member.incarnation, .membership = {}},
                       Expect::kFilesOrNone, page_bytes));
   kv::Image image = BeginningOf(old, identity.node, member);
-  const Index begins_at = image.summary.applied_index;
+  const raft::LogPosition base{image.summary.applied_index, image.summary.applied_term};
   if (old.read_stored) {
     LOCKSTEP_RETURN_IF_ERROR(CopyStoredRows(old, image, store.state()));
   }
@@ -159,10 +159,10 @@ absl::Status MakeFilesOf(const LastState& old, const Identity& identity, const r
   LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
   // An empty log after it: there is nothing left that is not committed. A disk that has lost what
   // it had promised may have kept a later term in one file than in the other.
-  const Term term = std::max(old.hard_state.current_term, old.last.term);
+  const Term term = std::max(old.hard_state.current_term, base.term);
   const raft::Write write{.id = {1},
                           .hard_state = raft::HardState{term, {}},
-                          .reset_to = raft::LogPosition{begins_at, old.last.term},
+                          .reset_to = base,
                           .entries = {},
                           .compact_to = std::nullopt};
   return store.log().Save({&write, 1});

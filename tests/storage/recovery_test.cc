@@ -100,6 +100,23 @@ TEST(RecoveryTest, SucceedsWithAStaleHardState) {
   EXPECT_EQ(stored.log.base, (raft::LogPosition{{20 + kNumbersSkipped}, {3}}));
 }
 
+TEST(RecoveryTest, ANodeThatNeverHadAnEntryGetsAValidTerm) {
+  const TemporaryFolder old_directory;
+  ASSERT_TRUE(NodeStore::Open(old_directory.path(), "", kTestIdentity).ok());
+  auto files = LockNodeFiles(old_directory.path(), "", kTestIdentity);
+  ASSERT_TRUE(files.ok()) << files.status();
+  const auto old = ReadLastState(&*files, old_directory.path());
+  ASSERT_TRUE(old.ok()) << old.status();
+  const TemporaryFolder directory;
+  const Identity fresh = {{8}, kNode};
+  ASSERT_TRUE(MakeFilesOf(*old, fresh, {.incarnation = {77}}, directory.path(), "").ok());
+  auto store = NodeStore::Open(directory.path(), "", fresh);
+  ASSERT_TRUE(store.ok()) << store.status();
+  const StoredState stored = store->TakeStored();
+  EXPECT_EQ(stored.log.base.term, Term{1});
+  EXPECT_EQ(stored.log.hard_state.current_term, Term{1});
+}
+
 // The node has installed a snapshot of term 3, and stopped before it reset its log of term 2.
 TEST(RecoveryTest, ALogThatASnapshotHasSupersededIsNotApplied) {
   const TemporaryFolder directory;

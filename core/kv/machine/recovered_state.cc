@@ -47,6 +47,8 @@ Image MakeRecoveredImage(const Image& old, RecoveryTarget target) {
   for (LeaseRow& lease : contents->leases) lease.renewed = old.summary.time;
   Summary summary = old.summary;
   summary.applied_index = target.begins_at;
+  summary.applied_term =
+      std::max(summary.applied_term, Term{1});  // the old log may have been empty
   summary.revision = target.revision;
   Image image = MakeImage(summary, {target.begins_at, std::move(target.membership)}, *contents);
   image.summary.digest += omitted_digest;
