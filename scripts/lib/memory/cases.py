@@ -84,6 +84,8 @@ CASES = {
                            replication.refill_with_restart, loads.put_again, members=3),
     'keys': Case('keys of 8 bytes with values of 16, until they are refused; then a delete of all',
                  replication.fill_index, replication.fill_again),
+    'slow-reader': Case('keys, while a client slowly reads a descending list of 110 MB',
+                        replication.fill_beside_slow_reader, replication.fill_again, (LISTED,)),
     'snapshot': Case('a snapshot for a follower whose index is full', replication.snapshot_on_full_index,
                      replication.fill_again, members=3, flags=replication.SHORT_LOG),
     'catch-up': Case('a snapshot of four times the limit beside 5 MB/s of writes, which must need one transfer',

@@ -7,7 +7,7 @@ from harness import Member
 from harness.rpc import ETCD
 
 from . import loads
-from .data import HUGE, MB, NOISE, STEADY, TINY, etcd
+from .data import HUGE, KB, LISTED, MB, NOISE, STEADY, TINY, etcd
 from .trial import Trial, metric, start_members
 
 WRITTEN_BYTES_PER_SECOND = 5 * MB
@@ -81,6 +81,22 @@ async def fill_index(trial: Trial) -> None:
     call = await trial.start(etcd('Range', count_only=True, **TINY.span(0, trial.scaled(TINY.count))))
     assert await trial.finish(call), f'counting the keys failed: {call.status} {call.details}'
     trial.notes.append(f'{ETCD.RangeResponse.FromString(call.tail).count} keys')
+
+
+async def fill_beside_slow_reader(trial: Trial) -> None:
+    """A list takes the memory that the index does not use yet, and its client reads 100 kB a second."""
+    call = await trial.start(loads.descending(LISTED, trial.scaled(1100)))
+
+    async def read() -> None:
+        while not call.status:
+            call.connection.grant(call.stream, 25 * KB)
+            await asyncio.sleep(0.25)
+    reader = asyncio.create_task(read())
+    await trial.wait(lambda: call.received_bytes or call.status)
+    await fill_index(trial)
+    await trial.call(etcd('DeleteRange', **TINY.span(0, trial.scaled(TINY.count))))
+    await trial.finish(call)
+    await reader
 
 
 async def fill_again(trial: Trial) -> bool:

@@ -86,7 +86,7 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
   }
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->ignores_input = true;
-    stream->last_progress = now_;
+    stream->last_progress = stream->unread_since = now_;
     // A password proves a user as a token does. jetcd's next call may be queued behind thousands of logins.
     if (stream->method_path == kLoginMethod && call->status.ok()) {
       has_credentials_ = true;

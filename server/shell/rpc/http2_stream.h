@@ -202,7 +202,7 @@ struct Http2Connection::Stream final : public Client {
   void Resume() {
     if (deferred) {
       deferred = false;
-      last_progress = connection.now_;  // the client had nothing to read until now
+      last_progress = unread_since = connection.now_;  // the client had nothing to read until now
       nghttp2_session_resume_data(connection.session_, id);
       connection.dependencies_.pending_output.push_back(connection.id_);
     }
@@ -233,9 +233,10 @@ struct Http2Connection::Stream final : public Client {
   Prefix prefix;
   std::size_t receiving = 0;  // counted in Dependencies::receiving_bytes
   std::string message;
-  Instant last_progress;    // when data was last received or sent
-  bool is_large = false;    // is in large_requests_
-  bool is_granted = false;  // the window covers the whole message
+  Instant last_progress;                   // when data was last received or sent
+  Instant unread_since = connection.now_;  // when the client last had nothing to read
+  bool is_large = false;                   // is in large_requests_
+  bool is_granted = false;                 // the window covers the whole message
   int messages = 0;
   bool half_closed = false;    // the client has sent END_STREAM
   bool ignores_input = false;  // the response is decided

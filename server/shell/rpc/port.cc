@@ -768,6 +768,7 @@ void Port::ServeAnonymous() {
 }
 
 void Port::Tick() {
+  dependencies_.is_memory_overdrawn = IsMemoryOverdrawn(*options_.memory);
   // A longer keepalive interval also extends the time for which a client may not read.
   const Duration stall_timeout = std::max(
       kWriteStallTimeout, options_.keepalive_interval == Duration() ? kTimeoutWithoutPings

@@ -20,6 +20,11 @@ inline bool HasMemoryForConnection(const MemoryLedger& ledger) {
          (ledger.Available(kAccount) > 0 || ledger.Excess() < ledger.bytes_max() / 32);
 }
 
+// Whether the data has grown far into memory that was lent to clients.
+inline bool IsMemoryOverdrawn(const MemoryLedger& ledger) {
+  return ledger.Excess() > ledger.bytes_max() / 8;
+}
+
 inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
   return ledger.used(kAccount) < ledger.Attainable(kAccount) / 8 * 7;

@@ -211,20 +211,43 @@ TEST_F(Http2FloodTest, UnreadResponseEndsOnceItDelaysACallOfItsConnection) {
   EXPECT_EQ(served_.size(), 1U);
 }
 
-TEST_F(Http2FloodTest, UnreadStreamIsResetOnlyWhileItBlocksOthers) {
+// Returns a method whose streams send much, and block others while `is_awaited`.
+auto OpenHolder(const std::shared_ptr<bool>& is_awaited) {
   struct Holder final : Exchange {
     void OnMessage(std::string) override {}
     void OnHalfClosed() override {}
     bool blocks_others() const override { return *is_awaited; }
     std::shared_ptr<bool> is_awaited;
   };
-  const auto is_awaited = std::make_shared<bool>(false);
-  dependencies_.methods[kEcho].open = [&is_awaited](Client* client) {
+  return [&is_awaited](Client* client) {
     client->SendBytes(std::string(500'000, 'x'));
     auto holder = std::make_unique<Holder>();
     holder->is_awaited = is_awaited;
     return holder;
   };
+}
+
+TEST_F(Http2FloodTest, SlowReaderIsResetOnlyWhileMemoryIsOverdrawn) {
+  const auto is_awaited = std::make_shared<bool>(true);
+  dependencies_.methods[kEcho].open = OpenHolder(is_awaited);
+  client_.Call(kEcho, "");
+  ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
+  for (int i = 0; i < 3; ++i) {
+    now_ = now_ + Seconds(6);
+    connection_->Tick(now_);
+    std::string frames;
+    connection_->TakeOutput(&frames, 10'000);
+  }
+  connection_->Tick(now_);
+  EXPECT_EQ(is_awaited.use_count(), 2);
+  dependencies_.is_memory_overdrawn = true;
+  connection_->Tick(now_);
+  EXPECT_EQ(is_awaited.use_count(), 1);
+}
+
+TEST_F(Http2FloodTest, UnreadStreamIsResetOnlyWhileItBlocksOthers) {
+  const auto is_awaited = std::make_shared<bool>(false);
+  dependencies_.methods[kEcho].open = OpenHolder(is_awaited);
   const std::int32_t stream = client_.Call(kEcho, "");
   Pump();
   connection_->Tick(now_ + Seconds(3600));
