@@ -210,6 +210,7 @@ class Node::Impl {
       sample.described = DescribeNode(context, *sample.status);
     }
     sample.backups = services_->backups().status();
+    sample.memory = &context.dispatcher->memory();
     sample.queues = runtime_->driver().queues();
     sample.waiting_responses = clients_->port().waiting_responses();
     sample.links = context.links();

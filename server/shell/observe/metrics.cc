@@ -448,6 +448,25 @@ void AddQueues(const NodeSample& sample, Scrape& scrape) {
                queues.refused + queues.responses_refused);
 }
 
+void AddMemory(const MemoryLedger& ledger, Scrape& scrape) {
+  using enum MemoryAccount;
+  constexpr std::pair<const char*, MemoryAccount> kAccounts[] = {
+      {"data", kData},
+      {"raft", kRaft},
+      {"connections", kConnections},
+      {"requests", kRequests},
+      {"small-responses", kSmallResponses},
+      {"large-values", kLargeValues},
+      {"events", kEvents},
+      {"lists", kLargeResponses}};
+  scrape.Gauge("lockstep_memory_limit_bytes", "The memory limit, memory-bytes-max.",
+               ledger.bytes_max());
+  for (const auto& [name, account] : kAccounts) {
+    scrape.Gauge("lockstep_memory_reserved_bytes", "Memory reserved within the limit, by its use.",
+                 ledger.used(account), {{"account", name}});
+  }
+}
+
 void AddProcess(const NodeSample& sample, Scrape& scrape) {
   scrape.Gauge("lockstep_database_size_bytes",
                "Size of a database's files, write-ahead log included.", sample.log_db_bytes,
@@ -456,7 +475,8 @@ void AddProcess(const NodeSample& sample, Scrape& scrape) {
                "Size of a database's files, write-ahead log included.", sample.state_db_bytes,
                {{"database", "state"}});
   scrape.Count("lockstep_refused_connections_total",
-               "Connections refused for lack of file descriptors.", sample.refused_connections);
+               "Connections refused for lack of file descriptors or memory.",
+               sample.refused_connections);
   scrape.Count("lockstep_log_lines_dropped_total",
                "Log lines dropped because the log output was blocked.", sample.dropped_log_lines);
   // Formatted, so that the compiler does not inline the text: a test changes it in a copy of the program.
@@ -506,6 +526,9 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
   }
   if (sample.backups) {
     AddBackups(*sample.backups, scrape);
+  }
+  if (sample.memory != nullptr) {
+    AddMemory(*sample.memory, scrape);
   }
   AddLinks(sample, scrape);
   AddQueues(sample, scrape);

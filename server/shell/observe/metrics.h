@@ -29,13 +29,14 @@ struct NodeSample {
   std::optional<Status> status;         // empty if the replica did not respond in time
   v1::StatusResponse described;         // `status` as clients see it; empty without it
   std::optional<BackupStatus> backups;  // empty without backup-dir
+  const MemoryLedger* memory = nullptr;
   QueueLengths queues;
   std::size_t waiting_responses = 0;  // not yet encoded
   std::vector<PeerLinkStats> links;   // to the other members
   PeerServiceStats incoming;          // from the other members
   std::uint64_t log_db_bytes = 0;
   std::uint64_t state_db_bytes = 0;
-  std::uint64_t refused_connections = 0;  // total, for lack of descriptors
+  std::uint64_t refused_connections = 0;  // total, for lack of descriptors or memory
   std::uint64_t dropped_log_lines = 0;    // total
   // The total traffic of gRPC clients.
   std::uint64_t received_bytes = 0;

@@ -43,7 +43,16 @@ def test_freed_memory_is_released_near_the_limit(member):
     assert 'memory-bytes-max' in call.error('DeleteRange', **ALL_KEYS, prev_kv=True)
     for end in (b'0050', b'0100', b'0150'):
         assert len(call('DeleteRange', key=b'0', range_end=end, prev_kv=True).prev_kvs) == 50
-    wait('the release of memory', lambda: member.memory('RssAnon') < 96 * MIB)
+    assert member.memory('VmHWM') > 96 * MIB
+    wait('the release of memory', lambda: member.memory('VmRSS') < 96 * MIB)
+
+
+def test_metrics_show_what_takes_the_memory(member):
+    fill(member.start(MEMORY_LIMIT), 1000, size=10)
+    metrics = member.metrics()
+    assert metrics['lockstep_memory_limit_bytes'] == 128 * MIB
+    assert metrics['lockstep_memory_reserved_bytes{account="data"}'] == metrics['lockstep_index_bytes'] > 200_000
+    assert metrics['lockstep_memory_reserved_bytes{account="lists"}'] == 0
 
 
 def test_range_may_exceed_256_mib(member):
