@@ -11,8 +11,9 @@ foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workloa
   subdir(layer)
 endforeach
 sim_deps = [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
-# In no group: tests/repo/layers_test.py lets only this object file read the real clock.
-sim_clock_lib = static_library('sim_clock', 'world/processor_time.cc', page_template, kwargs : own, dependencies : sim_deps)
+# In no group: tests/repo/layers_test.py lets only these object files read the real clock, and hash addresses.
+sim_clock_lib = static_library('sim_clock', 'base/heap.cc', 'world/processor_time.cc', page_template, kwargs : own,
+  dependencies : sim_deps)
 sim_hot_lib = static_library('sim_hot', sim_src, kwargs : own, dependencies : sim_deps, override_options : unity)
 sim_lib = static_library('sim', sim_cold_src, kwargs : own + cold, dependencies : sim_deps,
   objects : [sim_hot_lib.extract_all_objects(recursive : false), sim_clock_lib.extract_all_objects(recursive : false)])

@@ -141,6 +141,8 @@ NODE_IMPURE = re.compile(
 STATE_EXCEPTIONS = {
     'lockstep::current_buggifier': 'set by a simulated world for one event at a time',
     'lockstep::sim::(anonymous namespace)::stack_pool': 'unused stacks of coroutines, as an allocator keeps memory',
+    'lockstep::sim::HeapScope::current': "the allocator's hooks take no argument; set for one step at a time",
+    'lockstep::sim::Heap::Blocks::instance': 'the same; exists only while a simulated process does',
 }
 
 # (room, object file as a pattern, symbol as a pattern): why this is no offence.
@@ -149,6 +151,8 @@ IMPORT_EXCEPTIONS = [
     ('sim', r'(^|_)linearizability', r'hash_internal|container_internal|_Hash_bytes'),
     # Looks up the fields of a JSON object in a map of protobuf's, and never iterates over it.
     ('server/node', r'restored_wal|node_files', r'_Hash_bytes|hash_internal'),
+    # Only sums up what it iterates, as for the include above.
+    ('sim', r'^base_heap\.cc', r'hash_internal|container_internal'),
     # Never contended in a simulation, which has one thread.
     ('storage', r'value_file|storage-unity', r'^pthread_mutex_(un)?lock$'),
     # Real time for people, as for the include above.
