@@ -4,8 +4,10 @@ import io.etcd.jetcd.ByteSequence;
 import io.etcd.jetcd.Client;
 import io.etcd.jetcd.Watch;
 import io.etcd.jetcd.lease.LeaseKeepAliveResponse;
+import io.etcd.jetcd.op.Op;
 import io.etcd.jetcd.options.DeleteOption;
 import io.etcd.jetcd.options.GetOption;
+import io.etcd.jetcd.options.PutOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.grpc.stub.StreamObserver;
 import java.io.BufferedReader;
@@ -95,6 +97,8 @@ final class Driver {
         case "watch" -> watch(call, client, args);
         case "keep-alive" -> keepAlive(call, client, Long.parseLong(args[0]));
         case "put" -> client.getKVClient().put(bytes(args[0]), bytes("v".repeat(Integer.parseInt(args[1])))).get();
+        case "txn" ->
+            client.getKVClient().txn().Then(Op.put(bytes(args[0]), bytes(""), PutOption.DEFAULT)).commit().get();
         case "delete" -> delete(call, client, args[0]);
         case "list" -> client.getKVClient().get(bytes(args[0]), GetOption.builder().isPrefix(true).build()).get();
         case "close" -> clients.remove(name).close();

@@ -31,6 +31,8 @@ async function execute(call: string, name: string, command: string, args: string
         .on('lost', error => report(call, 'error', error));
     case 'put':
       return client.put(args[0]).value('v'.repeat(Number(args[1]))).exec();
+    case 'txn':
+      return client.kv.txn({ success: [await client.put(args[0]).op()] });
     case 'delete':
       return (await client.delete().prefix(args[0]).getPrevious()).length || report(call, 'event', 'repeated');
     case 'list':

@@ -71,6 +71,7 @@ def execute(call, name, command, *args):
               'watch': lambda: watch(call, clients[name], args[0], int(args[1])),
               'keep-alive': lambda: keep_alive(call, clients[name], int(args[0])),
               'put': lambda: clients[name].put(args[0], 'v' * int(args[1])),
+              'txn': lambda: clients[name].transaction([], [clients[name].transactions.put(args[0], '')], []),
               'delete': lambda: delete(call, clients[name], args[0].encode()),
               'list': lambda: list(clients[name].get_prefix(args[0])),
               'close': lambda: clients.pop(name).close()}[command]

@@ -6,6 +6,7 @@ A driver reads lines `CALL CLIENT COMMAND ARGUMENT...`, and executes them concur
   watch PREFIX REVISION [leader]    with previous values; `leader` requires a leader, if the library can
   keep-alive TTL                    grants a lease, and keeps renewing it
   delete PREFIX                     with previous values; reports the event `repeated` if it has deleted nothing
+  txn KEY                           a transaction that puts an empty value
   put KEY BYTES, list PREFIX, close
 
 It prints lines `CALL KIND TEXT` with what an application would see:

@@ -130,10 +130,10 @@ class Scene:
                          lambda: self.member.metrics()['etcd_debugging_mvcc_current_revision'] >= revision, PATIENCE)
         return revision
 
-    def write(self, count=1):
+    def write(self, count=1, size=0):
         for _ in range(count):
             key = f'{PREFIX}small{len(self.events)}'
-            self.events.append(f'{key}@{self.call("Put", key=key.encode()).header.revision}')
+            self.events.append(f'{key}@{self.call("Put", key=key.encode(), value=b"v" * size).header.revision}')
 
     def fill(self, count=90, prefix=PREFIX):
         """Puts values of 100 kB. By default they exceed the buffers of a connection, and 8 MiB."""

@@ -94,6 +94,8 @@ func execute(call, name, command string, args []string) (err error) {
 		err = keepAlive(call, client, number(args[0]))
 	case "put":
 		_, err = client.Put(client.Ctx(), args[0], strings.Repeat("v", int(number(args[1]))))
+	case "txn":
+		_, err = client.Txn(client.Ctx()).Then(clientv3.OpPut(args[0], "")).Commit()
 	case "delete":
 		var response *clientv3.DeleteResponse
 		response, err = client.Delete(client.Ctx(), args[0], clientv3.WithPrefix(), clientv3.WithPrevKV())

@@ -51,15 +51,20 @@ def failing_disk(scene):
         os.kill(strace, signal.SIGKILL)
 
 
+def send_frames(connection, data):
+    """Waits until the member has read them."""
+    connection.sendall(data + frame(PING, payload=b'all read'))
+    received = b''
+    while b'all read' not in received:
+        assert (more := connection.recv(1 << 16))
+        received = received[-8:] + more
+
+
 @contextlib.contextmanager
 def other_connection(scene, data):
     """Opens a connection, and waits until the member has read the frames `data`."""
     with scene.member.socket(timeout=PATIENCE) as other:
-        other.sendall(PREFACE + data + frame(PING, payload=b'all read'))
-        received = b''
-        while b'all read' not in received:
-            assert (more := other.recv(1 << 16))
-            received = received[-8:] + more
+        send_frames(other, PREFACE + data)
         yield other
 
 

@@ -1,5 +1,7 @@
 """Snapshots and compactions."""
 
+import time
+
 from scene import PREFIX
 from .common import case, start_with_backlog
 
@@ -11,6 +13,8 @@ def snapshot(scene, compacts):
                 entries_retained=5, snapshot_log_bytes_max=0, appends_in_flight_max=4)
     scene.watch().wait('created')
     scene.member.pause()
+    if not scene.is_etcd:
+        time.sleep(3)  # for an election timeout, the leader keeps the entries that the member lacks
     unwatched = 600 if scene.is_etcd else 50  # more than the leader sends without an acknowledgment
     for _ in range(unwatched):
         scene.call('Put', key=b'unwatched')

@@ -7,8 +7,8 @@ import time
 from harness import MIB, rpc, wait
 from harness.http2 import DATA, END_STREAM, PREFACE, call, field, frame, header, on_streams
 from rewriting import extend_messages, padding
-from scene import PASSWORD, PATIENCE, PREFIX, USER
-from .common import KV, NO_WINDOW, case, incomplete_requests, other_connection
+from scene import PASSWORD, PATIENCE, PREFIX, USER, WATCHED
+from .common import KV, NO_WINDOW, case, incomplete_requests, other_connection, send_frames
 
 
 @case('a revision has too many values to load')
@@ -40,11 +40,8 @@ def stream_limit(scene):
         wait('the responses', lambda: all(each['created'] or each['retry'] for each in sum(calls, [])), PATIENCE)
 
 
-@case('too many connections')
-def connection_limit(scene):
-    scene.start(open_files_max=256)
-    if not scene.is_etcd:  # the setting does not lower an inherited limit
-        resource.prlimit(scene.member.process.pid, resource.RLIMIT_NOFILE, (256, 256))
+def watch_beside_connections(scene, count):
+    """Opens up to `count` other connections, until the member refuses more. They close after the watches start."""
     scene.start_revision = scene.sync()
     with contextlib.ExitStack() as others:
         def is_admitted():
@@ -53,7 +50,7 @@ def connection_limit(scene):
                 other.sendall(PREFACE)
                 return other.recv(1)
         refusals = 0
-        for _ in range(256):
+        for _ in range(count):
             refusals = 0 if is_admitted() else refusals + 1
             if refusals == 3:
                 break
@@ -63,6 +60,20 @@ def connection_limit(scene):
         scene.write(3)
         wait('an attempt to connect', lambda: python['created'] or python['error'], PATIENCE)
         time.sleep(2)
+
+
+@case('too many connections')
+def connection_limit(scene):
+    scene.start(open_files_max=256)
+    if not scene.is_etcd:  # the setting does not lower an inherited limit
+        resource.prlimit(scene.member.process.pid, resource.RLIMIT_NOFILE, (256, 256))
+    watch_beside_connections(scene, 256)
+
+
+@case('a new connection finds no memory')
+def connection_memory(scene):
+    scene.start(memory_bytes_max='64MiB')
+    watch_beside_connections(scene, 2048)  # at 32 KiB each, they would take all of it
 
 
 @case('the request is too large')
@@ -85,42 +96,60 @@ def quota(scene):
     scene.put(1_200_000)
 
 
-@case('256 MiB of requests are incomplete')
-def receive_limit(scene):
+@case('256 MiB of requests are incomplete, and a new one is large', size=50_000)
+@case('256 MiB of requests are incomplete, and a new one is small', size=1)
+def receive_limit(scene, size):
     scene.start()
     scene.start_revision = scene.sync()
+    scene.rule = extend_messages(PREFIX.encode(), padding(size))
     with other_connection(scene, incomplete_requests(256 * MIB)):
         reports = scene.watch().calls[0][1:]  # Go retries silently
-        scene.put().wait_returned()
+        scene.put(size).wait_returned()
         wait('the responses', lambda: all(any(each.values()) for each in reports), PATIENCE)
 
 
 @case('the request queue is full')
 def queue_limit(scene):
-    """Other clients leave a response unread, so their further reads wait. The queue holds a quarter of the memory."""
+    """Other clients leave a response unread, so their further reads wait. The queue holds a quarter of the memory.
+
+    All connect first, because the waiting reads leave no memory for new connections.
+    """
     scene.start(memory_bytes_max='64MiB', answers_bytes_max='1MiB')
     scene.call('Put', key=b'value', value=bytes(60_000))
+    scene.call('Put', key=b'small', value=bytes(100))
     scene.sync()
-    read = field(1, b'value') + field(2, b'value' + bytes(15_000))
-    with contextlib.ExitStack() as others:
-        for number in range(2, 800):
+    clients = scene.connect('put')
+    clients.wait('done', clients.send('list', 'nothing'))
+    read = field(1, b'small') + field(2, b'small' + bytes(15_000))
+    with contextlib.ExitStack() as stack:
+        # Over half of answers-bytes-max, but within the account's minimum, so that the member ends no call.
+        for _ in range(12):
+            stack.enter_context(other_connection(scene, NO_WINDOW + call(1, KV + 'Range', field(1, b'value'))))
+        others = [stack.enter_context(other_connection(scene, NO_WINDOW)) for _ in range(640)]
+        for number, other in enumerate(others, 2):
             reads = on_streams(2 + 140 // number, lambda stream: call(stream, KV + 'Range', read))  # its share
-            others.enter_context(other_connection(scene, NO_WINDOW + reads))
+            send_frames(other, reads)
         scene.put(16_000).wait_returned()
 
 
 @case("a write's response finds no memory")
 def dropped_response(scene):
-    """After small responses, two deletes start together. The response to the first takes all memory."""
-    scene.start(answers_bytes_max='8MiB')
+    """After small responses, a put and two deletes start together.
+
+    The put enlarges the response to the first delete beyond its reservation, so that it takes all memory.
+    """
+    scene.start(answers_bytes_max='1MiB')
     clients = scene.connect('delete')
     for _ in range(10):
         clients.wait_returned(clients.send('delete', 'nothing'))
-    held = []
+    size, sent, held = 1_200_000, [], []
     drop_range_end = extend_messages(b'single', field(2, b''))
 
     def send_together(kind, flags, stream, payload):
         if kind != DATA:
+            return None
+        sent.append(len(payload))
+        if sum(sent) <= size:  # all but the end of the put
             return None
         held.append(drop_range_end(kind, flags, stream, payload) or frame(kind, flags, stream, payload))
         if not (flags & END_STREAM and b'single' in b''.join(held)):
@@ -128,21 +157,58 @@ def dropped_response(scene):
         scene.rule = None
         return b''.join(held)
 
+    def wait_held(count):
+        wait('a request', lambda: sum(each[4] & END_STREAM for each in held) == count, PATIENCE)
+
     clients.calls.append([])
     for driver, proxy in zip(scene.drivers, clients.proxies):
         scene.call('Put', key=b'single', value=b'v')
-        scene.fill()
+        scene.sync()
+        sent.clear()
         held.clear()
         scene.rule = send_together
-        proxy.stall_after(30_000)
+        put = driver.send(proxy.address, 'put', f'{PREFIX}large', size)
+        wait_held(1)
         first = driver.send(proxy.address, 'delete', PREFIX)
-        wait('the first request', lambda: held and held[-1][4] & END_STREAM, PATIENCE)
+        wait_held(2)
+        proxy.stall_after(30_000)
         second = driver.send(proxy.address, 'delete', 'single')
         wait('the second delete', lambda: not scene.call('Range', key=b'single').count, PATIENCE)
         scene.sync()
         proxy.stall_after(None)
-        clients.wait_returned([first, second])
+        clients.wait_returned([put, first, second])
         clients.calls[0].append(second)
+
+
+@case("a write's response can never fit")
+def oversized_response(scene):
+    """Clients share half of the limit, and the deleted values exceed that."""
+    scene.start(memory_bytes_max='64MiB')
+    clients = scene.connect('delete')
+    clients.calls.append([])
+    count, left = 400, 0
+    for driver, proxy in zip(scene.drivers, clients.proxies):
+        if not left:
+            scene.fill(count)
+        reports = driver.send(proxy.address, 'delete', PREFIX)
+        clients.calls[0].append(reports)
+        clients.wait_returned([reports])
+        left = scene.call('Range', **WATCHED, count_only=True).count
+        assert left == (count if reports['error'] else 0), f'{left} keys are left after {reports}'
+
+
+@case('a transaction would copy too many values')
+def copy_limit(scene):
+    """jetcd cannot set ignore_value, so the proxies add those puts. Their 3 MB exceed 1/32 of the limit."""
+    scene.start(memory_bytes_max='64MiB')
+    scene.fill(30)
+    puts = rpc.ETCD.TxnRequest(success=[rpc.put_op(key.encode(), ignore_value=True) for key in scene.filled])
+    scene.rule = extend_messages(b'unwatched', puts.SerializeToString())
+    revision = scene.sync()
+    clients = scene.connect('txn').start('txn', 'unwatched')
+    clients.wait_returned()
+    written = scene.call('Range', key=b'unwatched').header.revision - revision
+    assert written == sum(bool(each['done']) for each in clients.calls[0]), f'{written} revisions were written'
 
 
 @case('too many logins wait')

@@ -5,7 +5,7 @@ import struct
 import time
 
 from harness import MIB, Proxy, rpc, wait
-from harness.http2 import DATA, END_STREAM, HEADERS, PREFACE, RST_STREAM, WINDOW_UPDATE, call, field, frame
+from harness.http2 import DATA, END_STREAM, HEADERS, PREFACE, RST_STREAM, WINDOW_UPDATE, call, field, frame, message
 from rewriting import extend_messages, padding
 from scene import PATIENCE, PREFIX, WATCHED
 from .common import (KV, NO_WINDOW, case, failing_disk, incomplete_requests, other_connection, revoke_permission_early,
@@ -62,16 +62,21 @@ def abandoned_list(scene, values):
     pause_beside(scene, values)
 
 
-@case("the client holds a write's response for 65 s, beyond the memory limit", values=700)
-@case("the client holds a write's response for 65 s, within the memory limit", values=0)
-def abandoned_write(scene, values):
-    scene.start(answers_bytes_max='64MiB')
+def pause_in_deletes(scene):
+    """Each client deletes keys of its own, and pauses within the response."""
     clients = scene.connect('delete').pause()
     for proxy in clients.proxies:
         scene.fill(prefix=f'{proxy.address}/')
     clients.calls.append([driver.send(proxy.address, 'delete', f'{proxy.address}/')
                           for driver, proxy in zip(scene.drivers, clients.proxies)])
     clients.wait_paused()
+
+
+@case("the client holds a write's response for 65 s, beyond the memory limit", values=700)
+@case("the client holds a write's response for 65 s, within the memory limit", values=0)
+def abandoned_write(scene, values):
+    scene.start(answers_bytes_max='64MiB')
+    pause_in_deletes(scene)
     pause_beside(scene, values)
 
 
@@ -196,3 +201,32 @@ def unread_list(scene):
     scene.connect('list').pause().start('list', PREFIX).wait_paused()
     for proxy in add_paused_readers(scene, 4, lambda other: other.method('Range').future(WATCHED)):
         proxy.stall_after(None)
+
+
+@case("the client holds a write's response while others wait")
+def unread_write(scene):
+    """Eight readers take turns, so some still wait after the first of the four responses has been dropped."""
+    scene.start(answers_bytes_max='64MiB')
+    scene.fill()
+    pause_in_deletes(scene)
+    add_paused_readers(scene, 8, lambda other: other.method('Range').future(WATCHED))
+    for proxy in scene.clients['delete'].proxies:
+        assert not scene.call('Range', key=f'{proxy.address}/0000'.encode()).count, 'a delete was not executed'
+
+
+@case('the client pauses for 12 s among 100 paused watchers')
+def many_paused_watchers(scene):
+    """The watchers miss 9 MB each, 14 times the limit in total. The pause outlasts the timeout for held memory."""
+    limit = 64 * MIB
+    scene.start(memory_bytes_max=limit)
+    request = rpc.ETCD.WatchRequest(create_request=WATCHED).SerializeToString()
+    watch = NO_WINDOW + call(1, '/etcdserverpb.Watch/Watch') + frame(DATA, 0, 1, message(request))
+    for _ in range(100):
+        scene.cluster.cleanup.enter_context(other_connection(scene, watch))
+    clients = scene.watch().wait('created').pause()
+    scene.write(90, 100_000)
+    clients.wait_paused()
+    time.sleep(12)
+    if not scene.is_etcd:
+        held = scene.member.metrics()['lockstep_memory_reserved_bytes{account="events"}']
+        assert limit / 64 < held < limit / 2, f'events hold {held} bytes, but must borrow a little'
