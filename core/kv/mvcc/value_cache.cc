@@ -69,6 +69,9 @@ void ValueCache::EvictIfStored(Version* version) {
 }
 
 void ValueCache::Trim(std::uint64_t bytes_max) {
+  for (; decompressed_bytes_ > bytes_max / 2; decompressed_.pop_back()) {
+    decompressed_bytes_ -= decompressed_.back().second.size();
+  }
   // A checkpoint releases many values at once. No single call should pay for all of them, but the calls must keep
   // up with any rate of writes.
   for (std::size_t left = 2048 + unstored_.size() / 16; left > 0 && !unstored_.empty(); --left) {
