@@ -512,7 +512,10 @@ bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const Runnin
     Finish(id,
            ResponseTooLarge("the request needs " + std::to_string(memory) +
                             " bytes for what it returns or sorts, but memory-bytes-max leaves " +
-                            std::to_string(left) + ": read it in pages, in key order"),
+                            std::to_string(left) +
+                            (awaited.reserves_result
+                                 ? ": write without previous values, or in smaller ranges"
+                                 : ": read it in pages, in key order")),
            requests);
     return false;
   }
