@@ -78,3 +78,4 @@ SESSION = Keys(b'i', 16, MB)
 TINY = Keys(b'j', 2_000_000, 16)
 HUGE = Keys(b'k', 10_738, 100 * KB)  # four times the limit
 STEADY = Keys(b'l', 100, 100 * KB)
+QUEUED = Keys(b'm', 1, 40 * KB)

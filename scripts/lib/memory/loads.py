@@ -12,8 +12,8 @@ from typing import Any, Callable
 from harness.rpc import ETCD, V1, put_op
 
 from .client import OK, Call
-from .data import (BULK, DELETED, EVENTS, KB, LISTED, MANY, NOISE, REFILLED, SESSION, WATCHED, ZEROS, Keys, Request,
-                   etcd, native)
+from .data import (BULK, DELETED, EVENTS, KB, LISTED, MANY, NOISE, QUEUED, REFILLED, SESSION, WATCHED, ZEROS, Keys,
+                   Request, etcd, native)
 from .trial import SMALL_KEY, Trial
 
 SMALL_GET = etcd('Range', key=SMALL_KEY)
@@ -247,6 +247,20 @@ async def unread_sockets(trial: Trial) -> None:
     note_socket_queues(trial)
     for call in calls:
         call.connection.transport.resume_reading()
+    await trial.finish(*calls)
+
+
+async def queued_requests(trial: Trial) -> None:
+    """The first responses stay unread, so the later requests of each connection wait."""
+    request = etcd('Range', key=QUEUED.key(0), range_end=QUEUED.key(0) + bytes(15 * KB))
+    await trial.call(QUEUED.put(0))
+    connections = [await trial.connect() for _ in range(connections_allowed(trial, 2800, 0.2))]
+    calls = []
+    for number, connection in enumerate(connections, 2):
+        calls += [connection.start(*request) for _ in range(5 + trial.scaled(560) // number)]
+        await asyncio.sleep(0)
+    await trial.pause()
+    abandon(*calls)
     await trial.finish(*calls)
 
 

@@ -37,6 +37,9 @@ constexpr std::uint32_t kNarrowWindow = 16 << 10;
 constexpr std::size_t kLargeRequestShare = 8;
 constexpr std::size_t kGrantedBytes = 4 << 20;
 
+// The charge of a stream covers a request of this size.
+constexpr std::size_t kTinyRequestBytes = 1 << 10;
+
 constexpr std::size_t kMessageReserveBytes = 16 << 10;
 
 bool IsGrpc(std::string_view content_type) {
@@ -419,16 +422,22 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
 
 bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
   std::size_t& all = dependencies_.receiving_bytes;
+  const std::size_t max = dependencies_.receiving_bytes_max;
+  const bool is_tiny = std::max<std::size_t>(bytes, stream.prefix.length) <= kTinyRequestBytes;
   // A small request that arrives whole is served even when others have filled the buffers.
   const bool is_guaranteed =
       waiting_.empty() && stream.receiving == 0 && bytes == stream.prefix.length &&
       bytes <= kNarrowWindow &&
-      (streams_.size() <= kGuaranteedStreams || all / 2 < dependencies_.receiving_bytes_max);
-  if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max &&
-      !is_guaranteed) {
-    RespondError(stream, stream.TemporaryError(
-                             absl::StatusCode::kResourceExhausted,
-                             absl::StrCat("too many requests in flight: ", all, " bytes")));
+      (is_tiny ? streams_.size() <= kGuaranteedStreams || all / 2 < max : all / 5 * 4 < max);
+  // Large requests wait for their turn instead.
+  const bool exceeds_served = stream.exchange == nullptr && !is_tiny &&
+                              Prefix::kBytes + stream.prefix.length <= kNarrowWindow &&
+                              dependencies_.serving_bytes > dependencies_.serving_bytes_max;
+  if (exceeds_served || (all != stream.receiving && all + bytes > max && !is_guaranteed)) {
+    RespondError(stream,
+                 stream.TemporaryError(absl::StatusCode::kResourceExhausted,
+                                       absl::StrCat("too many requests in flight: ",
+                                                    all + dependencies_.serving_bytes, " bytes")));
     return false;
   }
   all += bytes;

@@ -65,8 +65,10 @@ struct Dependencies : ConnectionOptions {
   std::size_t finished_bytes = 0;    // the unsent responses of finished calls
   std::size_t busy_connections = 0;  // connections with calls being served
   std::size_t serving_bytes = 0;     // the size of those calls' requests
-  bool is_memory_overdrawn =
-      false;  // slow readers must then return their memory, as paused ones must
+  // Beyond this much of them, only tiny requests and large ones are accepted.
+  std::size_t serving_bytes_max = SIZE_MAX;
+  // Slow readers must then return their memory, as paused ones must.
+  bool is_memory_overdrawn = false;
 
   // Limits the open streams of all connections. Each connection is always allowed a few.
   std::size_t streams_max = 100'000;

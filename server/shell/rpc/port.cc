@@ -496,8 +496,10 @@ bool Port::AwaitsUploadTurn(Connection& connection) {
 void Port::StartUploadTurns() {
   // A buffer grows by doubling, and a request is copied when it is parsed.
   request_memory_.Resize(2 * (dependencies_.receiving_bytes + dependencies_.serving_bytes));
+  const MemoryLedger& memory = *options_.memory;
+  const std::uint64_t held = request_memory_.bytes();
   const std::uint64_t allowed =
-      request_memory_.bytes() + options_.memory->Available(MemoryAccount::kRequests);
+      held - std::min(held, memory.Excess()) + memory.Available(MemoryAccount::kRequests);
   // Turns begin well before requests are refused.
   uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 8, 1, options_.upload_budget_bytes),
                      options_.message_bytes_max);
@@ -505,6 +507,10 @@ void Port::StartUploadTurns() {
       std::min(options_.receiving_bytes_max,
                std::max<std::size_t>(
                    {allowed / 2, options_.upload_budget_bytes, 4 * options_.message_bytes_max}));
+  // Incomplete requests leave a minimum for those that can be served.
+  dependencies_.serving_bytes_max =
+      std::max(allowed / 2 - std::min(allowed / 2, dependencies_.receiving_bytes),
+               std::min(options_.upload_budget_bytes, options_.served.bytes));
   for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
     if (const auto found = connections_.find(id); found != connections_.end()) {
       found->second->awaits_upload = false;

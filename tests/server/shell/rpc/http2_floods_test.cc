@@ -268,10 +268,12 @@ TEST_F(Http2FloodTest, TemporaryCausesEndAStreamWithAResumableStatus) {
   client_.Write(incomplete, Framed("message").substr(0, 8), false);
   Pump();
   dependencies_.receiving_bytes_max = 1;
-  const std::int32_t refused = client_.Call(kEcho, Message("x"));
+  const std::string large =
+      Message(std::string(20'000, 'x'));  // a small request is always accepted
+  const std::int32_t refused = client_.Call(kEcho, large);
   constexpr char kAuthenticate[] = "/etcdserverpb.Auth/Authenticate";
   dependencies_.methods[kAuthenticate] = dependencies_.methods[kUnary];
-  const std::int32_t login = client_.Call(kAuthenticate, Message("x"));
+  const std::int32_t login = client_.Call(kAuthenticate, large);
   Pump();
   connection_->Tick(now_ + Seconds(61));
   Pump();
@@ -296,6 +298,17 @@ TEST_F(Http2FloodTest, ResponseBehindAnotherOnASlowLinkIsNotReset) {
   }
   EXPECT_EQ(StatusOf(first), "0");
   EXPECT_EQ(StatusOf(second), "0");
+}
+
+TEST_F(Http2FloodTest, OnlyTinyRequestsAreAddedToFullService) {
+  dependencies_.serving_bytes_max = 15'000;
+  std::vector<std::int32_t> streams;
+  for (const std::size_t bytes : {10'000U, 10'000U, 10'000U, 100U}) {
+    streams.push_back(client_.Call(kUnary, Message(std::string(bytes, 'x'))));
+    Pump();
+  }
+  EXPECT_EQ(served_.size(), 3U);
+  EXPECT_EQ(StatusOf(streams[2]), "8");
 }
 
 TEST_F(Http2FloodTest, AbandonedStreamsAreBounded) {
