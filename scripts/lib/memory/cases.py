@@ -79,7 +79,7 @@ CASES = {
     'together': Case('all of the above concurrently, while a follower receives a snapshot', together, all_again,
                      (LISTED, DELETED, EVENTS, ZEROS, MANY), members=3, flags=replication.SHORT_LOG),
     'queued-requests': Case('2,800 connections that each send a few reads of 15 kB, and read no response',
-                            loads.queued_requests, loads.put_again),
+                            loads.queued_requests, loads.put_again, flags=('--key-bytes-max=16384',)),
     'kept-values-restart': Case('kept-values, after which all members are killed and restarted',
                                 replication.kept_values_replayed, loads.kept_values_again, (ZEROS,), members=3),
     'refill-restart': Case('refill, while a follower restarts',

@@ -116,19 +116,27 @@ TEST_F(Http2ConnectionTest, IncompleteRequestsShareAMemoryLimit) {
   constexpr std::size_t kArrived = 1'000'000;
   std::string partial(Prefix::kBytes + kArrived, '\0');
   Prefix{.compressed = false, .length = 1 << 20}.Write(partial.data());
-  std::vector<std::int32_t> streams;
-  for (int i = 0; i < 4; ++i) {
-    streams.push_back(client_.Open(kUnary));
-    client_.Write(streams.back(), partial, false);
-    ASSERT_TRUE(Pump());
+  const auto upload = [&] {
+    const std::int32_t stream = client_.Open(kUnary);
+    client_.Write(stream, partial, false);
+    EXPECT_TRUE(Pump());
+    return stream;
+  };
+  dependencies_.receiving_bytes = 3 * kArrived;  // on other connections
+  EXPECT_EQ(StatusOf(upload()), "8");
+  ASSERT_EQ(std::exchange(dependencies_.receiving_bytes, 0), 3 * kArrived);
+
+  // On one connection, flow control holds the later ones back.
+  const std::vector<std::int32_t> streams = {upload(), upload(), upload(), upload()};
+  const std::size_t received = dependencies_.receiving_bytes;
+  EXPECT_LE(received, dependencies_.receiving_bytes_max);
+  for (const std::int32_t stream : streams) {
+    EXPECT_EQ(StatusOf(stream), "");
   }
-  EXPECT_EQ(dependencies_.receiving_bytes, 3 * kArrived);
-  EXPECT_EQ(StatusOf(streams[3]), "8");
-  EXPECT_EQ(StatusOf(streams[0]), "");
   // Canceled and timed-out requests release their bytes.
   client_.Cancel(streams[0]);
   ASSERT_TRUE(Pump());
-  EXPECT_EQ(dependencies_.receiving_bytes, 2 * kArrived);
+  EXPECT_EQ(dependencies_.receiving_bytes, received - kArrived);
   connection_->Tick(now_ + Seconds(61));
   ASSERT_TRUE(Pump());
   EXPECT_EQ(dependencies_.receiving_bytes, 0u);
