@@ -326,6 +326,8 @@ class Replica::Impl {
   }
 
   void CountMemory();
+  // The memory of the log, and of the changes that no checkpoint has stored.
+  std::uint64_t BufferBytes() const;
   std::uint64_t CacheBytesMax() const;
   // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
   std::uint64_t CopiedBytesMax() const {

@@ -145,15 +145,18 @@ Effects Replica::Impl::TakeEffects() {
 
 void Replica::Impl::CountMemory() {
   constexpr std::uint64_t kWatchBytes = 1024;
-  constexpr std::uint64_t kEntryBytes = 128;
   data_memory_.Resize(IndexBytes() + machine_.session_reply_bytes() +
                       kWatchBytes * watches_.size());
+  raft_memory_.Resize(BufferBytes() + machine_.cache().bytes());
+}
+
+std::uint64_t Replica::Impl::BufferBytes() const {
+  constexpr std::uint64_t kEntryBytes = 128;
   const raft::Log& log = node_.log();
-  // The index has reserved the rows of a large delete.
-  raft_memory_.Resize(
-      log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
-      checkpoints_.copied_bytes() +
-      std::min(checkpoints_.row_bytes(), config_.memory_bytes_max / 16) + machine_.cache().bytes());
+  // The backlog has its own copy of small values. The index has reserved the rows of a large delete.
+  return log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
+         std::max(checkpoints_.backlog_bytes(), checkpoints_.copied_bytes()) +
+         std::min(checkpoints_.row_bytes(), config_.memory_bytes_max / 16);
 }
 
 std::uint64_t Replica::Impl::CacheBytesMax() const {
@@ -166,7 +169,8 @@ std::uint64_t Replica::Impl::CacheBytesMax() const {
   }
   // The cache may borrow half of what the data leaves unused.
   const std::uint64_t unused = limit / 2 - std::min(limit / 2, data_memory_.bytes());
-  return std::min(config_.cache_bytes, limit / 16 + (memory_.is_short() ? 0 : unused / 2));
+  const std::uint64_t own = std::min(limit / 16, limit / 4 - std::min(limit / 4, BufferBytes()));
+  return std::min(config_.cache_bytes, own + (memory_.is_short() ? 0 : unused / 2));
 }
 
 Status Replica::Impl::GetStatus(Instant now) const {

@@ -94,9 +94,9 @@ std::map<std::string, std::uint64_t> ApplyMemoryCeiling(Settings* settings) {
   }
   cap("queued-peer-bytes-max", ceiling / 32, &settings->queued_peer_bytes_max);
   cap("uncommitted-bytes-max", ceiling / 32, &core.raft.uncommitted_bytes_max);
-  // A follower that is catching up holds all appends in flight in addition to its backlog.
+  // A follower that is catching up holds the appends in flight twice: it applies some while the next arrive.
   cap("appends-in-flight-max",
-      std::max<std::uint64_t>(ceiling / 16 / core.raft.append_bytes_max, 4),
+      std::max<std::uint64_t>(ceiling / 32 / core.raft.append_bytes_max, 4),
       &core.raft.appends_in_flight_max);
   // A follower's backlog reaches eight times this.
   cap("checkpoint-bytes", ceiling / (settings->given.contains("checkpoint-bytes") ? 128 : 256),

@@ -506,7 +506,7 @@ void Port::StartUploadTurns() {
   dependencies_.receiving_bytes_max =
       std::min(options_.receiving_bytes_max,
                std::max<std::size_t>(
-                   {allowed / 2, options_.upload_budget_bytes, 4 * options_.message_bytes_max}));
+                   {allowed / 2, options_.upload_budget_bytes, 2 * options_.message_bytes_max}));
   // Incomplete requests leave a minimum for those that can be served.
   dependencies_.serving_bytes_max =
       std::max(allowed / 2 - std::min(allowed / 2, dependencies_.receiving_bytes),

@@ -53,13 +53,13 @@ TEST(MemoryCeilingTest, BoundsTheLogDuringASnapshot) {
 }
 
 TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {
-  EXPECT_EQ(WithCeiling(256 * kMiB).core.raft.appends_in_flight_max, 16U);
+  EXPECT_EQ(WithCeiling(256 * kMiB).core.raft.appends_in_flight_max, 8U);
   EXPECT_EQ(WithCeiling(4096 * kMiB).core.raft.appends_in_flight_max, 64U);
   Settings given;
   given.given["appends-in-flight-max"] = {"64"};
   given.memory_bytes_max = 256 * kMiB;
-  EXPECT_EQ(ApplyMemoryCeiling(&given).at("appends-in-flight-max"), 16U);
-  EXPECT_EQ(given.core.raft.appends_in_flight_max, 16U);
+  EXPECT_EQ(ApplyMemoryCeiling(&given).at("appends-in-flight-max"), 8U);
+  EXPECT_EQ(given.core.raft.appends_in_flight_max, 8U);
 }
 
 TEST(MemoryCeilingTest, RetainsALongLogOnDisk) {
