@@ -531,7 +531,9 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
     // Pages of one revision need the history.
     const bool needs_pages = running.oldest && awaited.read.memory_bytes_max != 0 &&
                              work.memory_bytes() > awaited.read.memory_bytes_max;
-    if (work.bytes() > bytes_max || needs_pages) {
+    // Reserve() names the memory limit, if that is the lower one.
+    const bool fits_memory = work.memory_bytes() <= budget_.Attainable(LaneOf(awaited));
+    if ((work.bytes() > bytes_max && fits_memory) || needs_pages) {
       Finish(id,
              ResponseTooLarge("the request returns or sorts more than " +
                               std::to_string(bytes_max) + " bytes: use a limit or a smaller range"),

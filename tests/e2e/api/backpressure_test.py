@@ -95,7 +95,7 @@ def test_range_beyond_the_memory_limit_is_streamed_from_one_revision(member):
     assert listed.kvs[289] == call('Range', key=b'0289', revision=listed.header.revision).kvs[0]
     del listed
 
-    assert 'more than 268435456 bytes' in call.error('Range', **ALL_KEYS, sort_order='DESCEND')
+    assert 'memory-bytes-max leaves' in call.error('Range', **ALL_KEYS, sort_order='DESCEND')
 
     # The revision is compacted while the response is in flight.
     for revision, code, text in ((writer('Put', key=b'other').header.revision, 'OUT_OF_RANGE', 'compacted'),
