@@ -272,7 +272,13 @@ void Saturation::CheckShares() const {
                                            " puts, less than a third of the ", capacity,
                                            " that the machines allow"));
   }
-  CheckFairness("writer", load_.puts());
+  // Connections take turns only while a member's share of the log is full. Until then, each call is served as it arrives.
+  const std::uint64_t share =
+      world_.node(members_.front()).config().raft.uncommitted_bytes_max / members_.size();
+  if (std::cmp_greater_equal(8 * Load::kCallsPerWriter * settings_.saturated_value_bytes,
+                             2 * share)) {
+    CheckFairness("writer", load_.puts());
+  }
   CheckFairness("lister", load_.lists());
   if (load_.slowest_read() > election_timeout_ * 2) {
     throw Violation("fairness", Sentence("a get or an event of one key took ",

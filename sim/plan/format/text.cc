@@ -322,6 +322,28 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   return "";
 }
 
+std::string ValidateSaturation(const Settings& settings) {
+  constexpr std::int64_t kMemoryBytesMin = 8 << 20;
+  if (settings.memory_bytes != 0 && settings.memory_bytes < kMemoryBytesMin) {
+    return absl::StrCat("memory_bytes must be 0, or at least ", kMemoryBytesMin);
+  }
+  if (settings.memory_bytes == 0 && (settings.contests != 0 || settings.filling_key_bytes != 0)) {
+    return "contests and filling_key_bytes need memory_bytes";
+  }
+  for (const SettingField& field : SettingFields()) {
+    for (const auto load :
+         {&Settings::writers, &Settings::listers, &Settings::visitors, &Settings::paused_watchers,
+          &Settings::paused_listers, &Settings::paused_writers, &Settings::bulk_keys,
+          &Settings::filling_key_bytes, &Settings::absence_us, &Settings::repeats_faults,
+          &Settings::contests}) {
+      if (field.field == load && settings.*load != 0 && settings.saturated_rounds == 0) {
+        return absl::StrCat(field.name, " needs saturated_rounds");
+      }
+    }
+  }
+  return {};
+}
+
 std::string ValidateRecording(const Plan& plan) {
   const Settings& settings = plan.settings;
   const Recording& recording = plan.recording;
@@ -498,6 +520,9 @@ std::string Validate(const Plan& plan) {
     if (value < field.min || value > field.max) {
       return OutOfRangeError(field.name, field.min, field.max, value);
     }
+  }
+  if (std::string wrong = ValidateSaturation(plan.settings); !wrong.empty()) {
+    return wrong;
   }
   if (!storage::IsPageSize(static_cast<std::uint64_t>(plan.settings.page_bytes))) {
     return "page_bytes is not a power of two";

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "sim/base/heap.h"
+#include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
 #include "sim/plan/plan.h"
 #include "sim/world/world.h"
@@ -95,6 +96,19 @@ TEST_F(SaturationTest, ReplicationAtAFifthOfTheLinksSpeedIsFound) {
     }
   };
   EXPECT_EQ(PropertyBrokenBy(&Settings::visitors, slow_down), "throughput");
+}
+
+TEST(SaturatedPlanTest, SettingsThatWouldBeIgnoredAreRefused) {
+  Plan plan;
+  plan.clocks.resize(static_cast<std::size_t>(plan.settings.nodes));
+  plan.settings.writers = 2;
+  EXPECT_EQ(Validate(plan), "writers needs saturated_rounds");
+  plan.settings.saturated_rounds = plan.settings.contests = 1;
+  EXPECT_EQ(Validate(plan), "contests and filling_key_bytes need memory_bytes");
+  plan.settings.memory_bytes = 1000;
+  EXPECT_EQ(Validate(plan), "memory_bytes must be 0, or at least 8388608");
+  plan.settings.memory_bytes = 8 << 20;
+  EXPECT_EQ(Validate(plan), "");
 }
 
 TEST_F(SaturationTest, ANodeRecoversFromAFullIndex) {
