@@ -229,7 +229,7 @@ std::vector<Flag> MakeFlags() {
       {"txn-mode-write-with-shared-buffer", "true", Use::kIgnored, kEtcdSpecific},
       {"bootstrap-defrag-threshold-megabytes", "0", Use::kIgnored, "space is freed automatically"},
       {"snapshot-catchup-entries", "5000", Use::kIgnored,
-       "entries that a follower needs stay in the log, up to snapshot-log-bytes-max"},
+       "entries that a follower needs stay in the log, or on the disk of the leader"},
       {"max-snapshots", "5", Use::kIgnored, kEtcdSpecific},
       {"max-wals", "5", Use::kIgnored, kEtcdSpecific},
       {"compaction-batch-limit", "1000", Use::kIgnored, kEtcdSpecific},
