@@ -96,6 +96,10 @@ class Connection(asyncio.Protocol):
     def grant(self, stream: int, size: int) -> None:
         self._write(http2.frame(http2.WINDOW_UPDATE, 0, stream, size.to_bytes(4, 'big')))
 
+    def close_windows(self) -> None:
+        """Later calls receive nothing until they are resumed."""
+        self._write(http2.frame(http2.SETTINGS, 0, 0, struct.pack('>HI', INITIAL_WINDOW_SETTING, 0)))
+
     def close(self) -> None:
         self.transport.abort()
 

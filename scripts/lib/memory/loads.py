@@ -257,6 +257,7 @@ async def queued_requests(trial: Trial) -> None:
     connections = [await trial.connect() for _ in range(connections_allowed(trial, 2800, 0.2))]
     calls = []
     for number, connection in enumerate(connections, 2):
+        connection.close_windows()
         calls += [connection.start(*request) for _ in range(5 + trial.scaled(560) // number)]
         await asyncio.sleep(0)
     await trial.pause()
