@@ -22,6 +22,7 @@ namespace {
 constexpr std::size_t kWarmUpRounds = 2;
 constexpr std::size_t kRecentRounds = 2;
 constexpr std::size_t kComparedRoundsMin = 3;
+constexpr std::size_t kCheckedRoundsMin = kWarmUpRounds + kComparedRoundsMin + kRecentRounds;
 
 std::vector<std::string> ClientAddresses(const World& world, const std::vector<NodeId>& members) {
   std::vector<std::string> addresses;
@@ -138,7 +139,7 @@ void Saturation::AwaitRecovery() {
   } while (!world_.Settled() && world_.MajorityIsLeft());
 }
 
-// A node keeps its latest slow requests. With only the few of a fault, that list would still grow in the last round.
+// A node keeps its latest slow requests. With only a few in each round, that list would still grow in the last round.
 void Saturation::CauseSlowRequests() {
   for (const NodeId id : members_) {
     SimNode& node = world_.node(id);
@@ -227,6 +228,13 @@ void Saturation::RunRounds() {
     AwaitClients();
     if (settings_.repeats_faults != 0) {
       RepeatFaults(round);
+    } else if (std::cmp_greater_equal(settings_.saturated_rounds, kCheckedRoundsMin)) {
+      CheckLeaderIsStable();
+      FaultFreePeriod& fault_free = world_.node(members_.front()).machine().world.fault_free;
+      fault_free.BeginDisturbance();
+      CauseSlowRequests();
+      fault_free.EndDisturbance(world_.now());
+      terms_ = world_.judge().terms_led();
     }
     load_.StartCleanup();
     AwaitClients();
@@ -246,7 +254,7 @@ void Saturation::RunRounds() {
   // The log has stopped growing only if each round replaces it.
   const auto rounds = static_cast<std::uint64_t>(settings_.saturated_rounds);
   const std::uint64_t entries = world_.judge().canonical().last_index().value - first.value;
-  if (rounds >= kWarmUpRounds + kComparedRoundsMin + kRecentRounds &&
+  if (rounds >= kCheckedRoundsMin &&
       std::cmp_greater(entries / rounds,
                        settings_.entries_retained + settings_.checkpoint_entries)) {
     int growing = 0;

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -29,7 +28,6 @@ class SaturationTest : public testing::Test, public NodeListener {
       plan = DrawPlan(seed);
     }
     plan.settings.repeats_faults = 0;  // a fault could restart that node
-    plan.settings.saturated_rounds = std::min(plan.settings.saturated_rounds, rounds_max_);
     Trace trace;
     World world(plan, trace);
     on_request_ = [&] { bug(world); };
@@ -47,7 +45,6 @@ class SaturationTest : public testing::Test, public NodeListener {
   }
 
   std::deque<std::string> blocks_;
-  std::int64_t rounds_max_ = INT64_MAX;
 
  private:
   void RequestArrives(const SimNode&, const Request&) override { on_request_(); }
@@ -86,7 +83,6 @@ TEST_F(SaturationTest, APeakWithinOneStepIsFound) {
 }
 
 TEST_F(SaturationTest, ReplicationAtAFifthOfTheLinksSpeedIsFound) {
-  rounds_max_ = 4;  // too few for the check of leaks, which comes first
   const auto slow_down = [](World& world) {
     const auto speed = static_cast<std::uint64_t>(world.plan().settings.link_bytes_per_second);
     for (const NodeId from : {kA, kB, kC}) {
