@@ -27,7 +27,8 @@ inline constexpr std::array<std::uint8_t, 8> kDrainPing = {'g', 'o', 'o', 'd', '
 // The abuse score of a reset that the client provokes. A useless frame scores 1. A high total closes the connection.
 inline constexpr int kResetPenalty = 10;
 
-inline constexpr std::size_t kFrameBytes = 256 << 10;  // the largest DATA frame sent
+inline constexpr std::size_t kFrameBytes = 60 << 10;  // the largest DATA frame sent
+inline constexpr std::size_t kDefaultFrameBytes = 16 << 10;
 
 // These run inside nghttp2's functions, so they may only submit frames.
 class Http2Connection::Callbacks {
@@ -41,14 +42,7 @@ class Http2Connection::Callbacks {
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks_, &OnData);
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks_, &OnSent);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks_, &OnClose);
-    nghttp2_session_callbacks_set_data_source_read_length_callback(
-        callbacks_,
-        [](nghttp2_session*, std::uint8_t, std::int32_t, std::int32_t session_window,
-           std::int32_t stream_window, std::uint32_t frame_max, void*) -> ssize_t {
-          return std::min({static_cast<ssize_t>(session_window),
-                           static_cast<ssize_t>(stream_window), static_cast<ssize_t>(frame_max),
-                           static_cast<ssize_t>(kFrameBytes)});
-        });
+    nghttp2_session_callbacks_set_data_source_read_length_callback(callbacks_, &FrameLength);
 
     nghttp2_option_new(&options_);
     nghttp2_option_set_no_auto_window_update(options_, 1);
@@ -67,6 +61,17 @@ class Http2Connection::Callbacks {
     CORE_ASSERT(
         nghttp2_session_server_new3(&session, callbacks_, connection, options_, &allocator) == 0);
     return session;
+  }
+
+  // nghttp2 enlarges the connection's buffer to this length, and never shrinks it.
+  static ssize_t FrameLength(nghttp2_session*, std::uint8_t, std::int32_t id,
+                             std::int32_t session_window, std::int32_t stream_window,
+                             std::uint32_t frame_max, void* self) {
+    const Stream* const stream = Of(self).Find(id);
+    const bool is_large = stream != nullptr && stream->waiting_bytes() > kDefaultFrameBytes;
+    return std::min({static_cast<ssize_t>(session_window), static_cast<ssize_t>(stream_window),
+                     static_cast<ssize_t>(frame_max),
+                     static_cast<ssize_t>(is_large ? kFrameBytes : kDefaultFrameBytes)});
   }
 
   static ssize_t ReadData(nghttp2_session*, std::int32_t, std::uint8_t* to, std::size_t length,

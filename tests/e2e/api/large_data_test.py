@@ -1,6 +1,7 @@
 """Members with more data than memory."""
 
 import random
+import time
 
 from harness import MIB, wait
 from harness.rpc import ALL_KEYS, Client, put_op
@@ -53,6 +54,14 @@ def test_metrics_show_what_takes_the_memory(member):
     assert metrics['lockstep_memory_limit_bytes'] == 128 * MIB
     assert metrics['lockstep_memory_reserved_bytes{account="data"}'] == metrics['lockstep_index_bytes'] > 200_000
     assert metrics['lockstep_memory_reserved_bytes{account="lists"}'] == 0
+
+
+def test_small_responses_leave_connections_small(member):
+    """Python's client allows large frames."""
+    member.start(MEMORY_LIMIT)
+    clients = [Client(member) for _ in range(50)]
+    time.sleep(2)  # until the port has replaced its estimates
+    assert member.metrics()['lockstep_memory_reserved_bytes{account="connections"}'] < len(clients) * 64_000
 
 
 def test_range_may_exceed_256_mib(member):
