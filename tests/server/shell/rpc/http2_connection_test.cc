@@ -137,8 +137,11 @@ TEST_F(Http2ConnectionTest, IncompleteRequestsShareAMemoryLimit) {
   client_.Cancel(streams[0]);
   ASSERT_TRUE(Pump());
   EXPECT_EQ(dependencies_.receiving_bytes, received - kArrived);
-  connection_->Tick(now_ + Seconds(61));
-  ASSERT_TRUE(Pump());
+  for (int round = 0; round < 3; ++round) {  // a request's time begins with its turn
+    now_ = now_ + Seconds(61);
+    connection_->Tick(now_);
+    ASSERT_TRUE(Pump());
+  }
   EXPECT_EQ(dependencies_.receiving_bytes, 0u);
   EXPECT_EQ(StatusOf(streams[1]), "4");
 }
