@@ -40,6 +40,8 @@ rpc_src = files(
   'rpc/http2_timeouts.cc',
   'rpc/http_api.cc',
   'rpc/port.cc',
+  'rpc/port_memory.cc',
+  'rpc/port_timeouts.cc',
   'rpc/reflection.cc',
   'rpc/relay.cc',
   'rpc/san_verifier.cc',

@@ -1,13 +1,11 @@
 #include "server/shell/rpc/port.h"
 
 #include <arpa/inet.h>
-#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -22,6 +20,7 @@
 #include "server/shell/os/deferred_wakes.h"
 #include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/chain_verifier.h"
+#include "server/shell/rpc/port_connection.h"
 #include "server/shell/rpc/relay.h"
 
 namespace lockstep::server::rpc {
@@ -40,24 +39,14 @@ constexpr int kReadsAtShutdown = 16;
 constexpr std::size_t kSilentReadBytes = 4 << 10;
 constexpr Duration kSilentReadTime = Milliseconds(100);
 
-// Longer than the 20 s that gRPC's clients allow for a connection attempt.
-constexpr Duration kPrefaceTimeout = Seconds(30);
-// Timeouts for a client that does not read.
-constexpr Duration kWriteStallTimeout = Seconds(60);
-constexpr Duration kTimeoutWithoutPings = Seconds(2 * 3600);
-// The time that an HTTP/1.1 client has to close after its last response.
-constexpr Duration kRelayCloseTimeout = Seconds(10);
-// Limits on the wait, and on the discarded input, in Linger().
-constexpr Duration kLingerTimeout = Seconds(2);
+// The input that a lingering connection may discard.
 constexpr std::size_t kLingerBytesMax = 1 << 20;
 // The poll interval while the port drains, or a SAN verification or an upload is pending.
 constexpr Duration kPollTick = Milliseconds(20);
 // Anonymous connections get at least this much of each turn.
 constexpr Duration kAnonymousSliceMin = Milliseconds(1);
-// Charged for the objects of a connection, and for those of OpenSSL before its first read.
-constexpr std::size_t kConnectionBytes = 2 << 10;
-constexpr std::size_t kTlsConnectionBytes = 16 << 10;
-constexpr std::size_t kIdleConnectionBytes = 32 << 10;  // an estimate, until the next tick
+// Charged for a new connection, until the next tick.
+constexpr std::size_t kIdleConnectionBytes = 32 << 10;
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
@@ -66,11 +55,6 @@ Instant Now() {
   return {std::chrono::duration_cast<std::chrono::nanoseconds>(
               std::chrono::steady_clock::now().time_since_epoch())
               .count()};
-}
-
-int UnacknowledgedBytes(int connection) {
-  int bytes = 0;
-  return ioctl(connection, SIOCOUTQ, &bytes) == 0 ? bytes : 0;
 }
 
 // Megabytes in the send buffer would hide a slow reader's progress, and take memory that no ledger counts. Has no effect
@@ -105,53 +89,7 @@ std::string PeerOf(int connection, std::uint64_t id) {
   return absl::StrCat("ipv4:", text.data(), ":", ntohs(v4.sin_port));
 }
 
-std::string HostOf(const std::string& peer) { return peer.substr(0, peer.rfind(':')); }
-
 }  // namespace
-
-struct Port::Connection {
-  Connection(std::uint64_t number, int descriptor, Socket::Tls tls, Instant now)
-      : id(number),
-        socket(descriptor, std::move(tls)),
-        peer(PeerOf(descriptor, number)),
-        opened(now),
-        last_received(now) {}
-
-  // Without `http2`.
-  std::size_t CountBytes() const {
-    return (socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
-           static_cast<std::size_t>(std::max<std::int64_t>(tls_bytes, 0)) + first.capacity() +
-           unsent.capacity();
-  }
-
-  const std::uint64_t id;
-  Socket socket;
-  const std::string peer;
-  const Instant opened;
-  Instant last_received;
-  Instant last_sent;
-  std::size_t read_since_sent = 0;
-  Instant ping_sent;  // a ping is outstanding if this is after `last_received`
-  std::uint32_t watched = 0;
-  std::uint32_t inner_watched = 0;
-  int queued_bytes = 0;  // in the kernel, at the last tick with a ping outstanding
-
-  std::string first;  // input before the protocol is known
-  std::unique_ptr<Http2Connection> http2;
-  std::unique_ptr<Relay> relay;
-
-  std::string unsent;
-  bool verifying = false;      // it is in verifying_
-  bool awaits_upload = false;  // it is queued in uploads_
-  bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
-  bool is_accounted = false;   // it is in anonymous_memory_
-  std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
-  MemoryHold memory;
-  bool closing = false;  // linger once all output is sent
-  // When Linger() was called, or Never.
-  Instant lingering_since = Instant::Never();
-  std::size_t skipped = 0;  // bytes discarded since then
-};
 
 Port::Port(PortOptions options)
     : options_(std::move(options)),
@@ -386,10 +324,12 @@ void Port::Open(int descriptor, bool is_plaintext) {
   }
   const std::uint64_t id = ++last_id_;
   Connection& connection =
-      *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
+      *connections_
+           .emplace(id, std::make_unique<Connection>(id, descriptor, PeerOf(descriptor, id),
+                                                     std::move(tls), now_))
            .first->second;
   connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), kIdleConnectionBytes);
-  const std::size_t host_connections = ++connections_by_host_[HostOf(connection.peer)];
+  const std::size_t host_connections = ++connections_by_host_[connection.host()];
   const bool is_greedy = host_connections > 1 && 2 * host_connections > connections_.size();
   if (is_greedy && !LeavesMemoryForOtherHosts(memory)) {
     options_.on_refused();
@@ -481,41 +421,6 @@ void Port::Read(Connection& connection) {
   } else {
     connection.first.append(bytes);
     Admit(connection);
-  }
-}
-
-bool Port::AwaitsUploadTurn(Connection& connection) {
-  if (!connection.awaits_upload && connection.http2 != nullptr && !IsAnonymous(connection)) {
-    connection.awaits_upload =
-        !uploads_.TryRead(connection.id, connection.http2->large_request_bytes(),
-                          dependencies_.receiving_bytes + dependencies_.serving_bytes);
-  }
-  return connection.awaits_upload;
-}
-
-void Port::StartUploadTurns() {
-  // A buffer grows by doubling, and a request is copied when it is parsed.
-  request_memory_.Resize(2 * (dependencies_.receiving_bytes + dependencies_.serving_bytes));
-  const MemoryLedger& memory = *options_.memory;
-  const std::uint64_t held = request_memory_.bytes();
-  const std::uint64_t allowed =
-      held - std::min(held, memory.Excess()) + memory.Available(MemoryAccount::kRequests);
-  // Turns begin well before requests are refused.
-  uploads_.SetBudget(std::clamp<std::uint64_t>(allowed / 8, 1, options_.upload_budget_bytes),
-                     options_.message_bytes_max);
-  dependencies_.receiving_bytes_max =
-      std::min(options_.receiving_bytes_max,
-               std::max<std::size_t>(
-                   {allowed / 2, options_.upload_budget_bytes, 2 * options_.message_bytes_max}));
-  // Incomplete requests leave a minimum for those that can be served.
-  dependencies_.serving_bytes_max =
-      std::max(allowed / 2 - std::min(allowed / 2, dependencies_.receiving_bytes),
-               std::min(options_.upload_budget_bytes, options_.served.bytes));
-  for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
-    if (const auto found = connections_.find(id); found != connections_.end()) {
-      found->second->awaits_upload = false;
-      unread_.push_back(id);
-    }
   }
 }
 
@@ -704,7 +609,7 @@ bool Port::SkipInput(Connection& connection) {
 
 // Closing the socket also removes it from epoll.
 void Port::Close(Connection& connection) {
-  const auto host = connections_by_host_.find(HostOf(connection.peer));
+  const auto host = connections_by_host_.find(connection.host());
   if (--host->second == 0) {
     connections_by_host_.erase(host);
   }
@@ -719,27 +624,6 @@ bool Port::IsAnonymous(const Connection& connection) const {
   // The server for HTTP/1.1 has limits of its own.
   return connection.relay == nullptr &&
          (!connection.socket.is_established() || dependencies_.anonymous.requires_credentials());
-}
-
-void Port::Account(Connection& connection) {
-  connection.is_accounted = IsAnonymous(connection);
-  if (!connection.is_accounted) {
-    anonymous_memory_.Remove(connection.id);
-    return;
-  }
-  connection.memory.Resize(connection.CountBytes() +
-                           (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
-  anonymous_memory_.Set(connection.id, HostOf(connection.peer), connection.memory.bytes());
-  // Anonymous clients must leave memory for the connections of users.
-  const std::vector<std::uint64_t> excess = anonymous_memory_.Excess(
-      std::min<std::uint64_t>(dependencies_.anonymous.bytes_max,
-                              options_.memory->Attainable(MemoryAccount::kConnections) / 3));
-  for (const std::uint64_t id : excess) {
-    Close(*connections_.at(id));
-  }
-  if (!excess.empty()) {
-    dependencies_.anonymous.on_closed(excess.size());
-  }
 }
 
 void Port::ServeAnonymous() {
@@ -771,100 +655,6 @@ void Port::ServeAnonymous() {
     });
     step([this](Connection& connection) { Account(connection); });
   } while (!anonymous_turns_.empty() && Now() < end);
-}
-
-void Port::Tick() {
-  dependencies_.is_memory_overdrawn = IsMemoryOverdrawn(*options_.memory);
-  // A longer keepalive interval also extends the time for which a client may not read.
-  const Duration stall_timeout = std::max(
-      kWriteStallTimeout, options_.keepalive_interval == Duration() ? kTimeoutWithoutPings
-                                                                    : options_.keepalive_interval);
-  std::vector<std::uint64_t> expired;
-  for (auto& [id, connection] : connections_) {
-    if (connection->lingering_since != Instant::Never()) {
-      if (now_ - connection->lingering_since > kLingerTimeout) {
-        expired.push_back(id);
-      }
-      continue;
-    }
-    if (connection->relay != nullptr) {
-      const bool has_ended = connection->relay->server_ended();
-      if (!has_ended && !connection->relay->has_unsent_response()) {
-        connection->last_received = now_;  // the HTTP/1.1 server has its own timeouts
-      } else if (now_ - connection->last_received >
-                 (has_ended ? kRelayCloseTimeout : stall_timeout)) {
-        expired.push_back(id);
-      }
-      continue;
-    }
-    if (connection->http2 == nullptr) {
-      if (now_ - connection->opened > kPrefaceTimeout) {
-        expired.push_back(id);
-      }
-      continue;
-    }
-    const Duration pause = connection->http2->is_established() ? kTimeoutWithoutPings : Duration();
-    const Duration timeout =
-        std::max(options_.keepalive_timeout, options_.allows_pauses ? pause : Duration());
-    // A paused client has as long as it would have to respond to a ping.
-    if (!connection->unsent.empty() &&
-        now_ - connection->last_sent >
-            std::max(stall_timeout, options_.keepalive_interval + timeout)) {
-      expired.push_back(id);  // even if it still sends requests
-      continue;
-    }
-    connection->http2->Tick(now_);
-    if (!connection->is_accounted) {
-      if (connection->unsent.empty()) {
-        connection->unsent.shrink_to_fit();
-      }
-      connection->memory.Resize(connection->CountBytes() + connection->http2->lasting_bytes());
-    }
-    if (connection->awaits_upload) {
-      connection->last_received = now_;  // the response to a ping would not be read
-    }
-    if (connection->ping_sent > connection->last_received) {
-      // On a slow link the ping waits behind responses. Its time starts once the send queue no longer shrinks.
-      const int queued = UnacknowledgedBytes(connection->socket.descriptor());
-      if (queued < std::exchange(connection->queued_bytes, queued)) {
-        connection->ping_sent = now_;
-      }
-      // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
-      const Duration grace = connection->http2->idle() ? pause : Duration();
-      if (now_ - connection->ping_sent > std::max(timeout, grace)) {
-        expired.push_back(id);
-        continue;
-      }
-    } else if (options_.keepalive_interval != Duration() &&
-               now_ - connection->last_received > options_.keepalive_interval) {
-      connection->ping_sent = now_;
-      connection->queued_bytes = UnacknowledgedBytes(connection->socket.descriptor());
-      connection->http2->Ping();
-    }
-    ScheduleWrite(*connection);
-  }
-  for (const std::uint64_t id : expired) {
-    Close(*connections_.at(id));
-  }
-  CloseExcessConnections();
-}
-
-void Port::CloseExcessConnections() {
-  if (!MustCloseConnection(*options_.memory)) {
-    return;
-  }
-  std::vector<std::uint64_t> ids;
-  ids.reserve(connections_.size());
-  for (const auto& [id, connection] : connections_) {
-    ids.push_back(id);
-  }
-  std::ranges::sort(ids);
-  // The server for HTTP/1.1 releases its part later, so one tick closes at most half.
-  for (const std::size_t kept = (ids.size() + 1) / 2;
-       ids.size() > kept && MustCloseConnection(*options_.memory); ids.pop_back()) {
-    options_.on_refused();
-    Close(*connections_.at(ids.back()));
-  }
 }
 
 void Port::StartDraining() {
