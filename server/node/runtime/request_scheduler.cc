@@ -73,7 +73,9 @@ RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
 }
 
 bool RequestScheduler::FitsLane(const Cost& cost, const Lane& lane) const {
-  if (4 * lane.in_flight >= limits_.pending_requests_max) {
+  // Requests may wait in the replica for long, so busy lanes leave half of its capacity to those that have nothing.
+  if (4 * lane.in_flight >= limits_.pending_requests_max ||
+      (lane.in_flight != 0 && 2 * in_flight_.size() >= limits_.pending_requests_max)) {
     return false;
   }
   if (cost.response_bytes == 0) {

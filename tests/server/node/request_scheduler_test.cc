@@ -80,6 +80,16 @@ TEST_F(RequestSchedulerTest, OneClientLeavesCapacityToOthers) {
   EXPECT_EQ(StartWaiting(), (Clients{5, 3}));
 }
 
+TEST_F(RequestSchedulerTest, ManyBusyClientsLeaveCapacityToANewOne) {
+  limits_.pending_requests_max = 100;
+  for (std::uint64_t client = 2; client <= 40; client += 2) {
+    Add(50, client, Get());
+    StartWaiting();
+  }
+  Add(1, 100, Get());
+  EXPECT_EQ(StartWaiting(), Clients{100});
+}
+
 TEST_F(RequestSchedulerTest, ClientsTakeTurns) {
   limits_.pending_requests_max = 1;
   Add(100, 3, Write());
