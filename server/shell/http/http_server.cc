@@ -152,6 +152,8 @@ struct HttpServer::Request {
   std::unique_ptr<WebSocket> websocket;
   MHD_UpgradeResponseHandle* upgrade = nullptr;
 
+  Clock::time_point sending_since;  // if it is in sending_
+
   // The chunk being sent.
   std::string out;
   std::size_t sent = 0;
@@ -356,6 +358,7 @@ struct HttpServer::Callbacks {
     }
     if (!request.is_streamed) {
       self.sending_.emplace(request.id, &request);
+      request.sending_since = Clock::now();
     }
     request.is_chunked = request.is_streamed && version != MHD_HTTP_VERSION_1_0;
     // libmicrohttpd allocates the block, but fills chunks in its pool.
@@ -533,9 +536,14 @@ void HttpServer::UpdateSendTimeouts() {
   }
   next_timeout_update_ = Clock::now() + std::chrono::milliseconds(500);
   for (const auto& [id, request] : sending_) {
-    MHD_set_connection_option(
-        request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
-        request->response->blocks_others() ? kBlockingIdleSeconds : kApiIdleSeconds);
+    const bool blocks_others = request->response->blocks_others();
+    MHD_set_connection_option(request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
+                              blocks_others ? kBlockingIdleSeconds : kApiIdleSeconds);
+    // A slow reader must then return its memory, as a paused one must.
+    if (blocks_others && IsMemoryOverdrawn(*limits_.memory) &&
+        Clock::now() > request->sending_since + std::chrono::seconds(kBlockingIdleSeconds)) {
+      shutdown(request->connection->descriptor, SHUT_RDWR);
+    }
   }
 }
 

@@ -81,7 +81,7 @@ class HttpServer {
 
   // The server's thread.
   void Loop();
-  // Shortens the idle timeout of each response whose memory other clients wait for.
+  // Shortens the idle timeout of each response whose memory other clients wait for, and ends it if the data needs it.
   void UpdateSendTimeouts();
   // Handles the connections and wakes that other threads have queued. Returns false if the server is stopping.
   bool ProcessInbox();

@@ -126,6 +126,25 @@ def test_slow_json_client_gets_its_response_although_another_waits(member):
     assert len(json.loads(body + slow.read())['kvs']) == len(json.load(waiting.getresponse())['kvs']) == PAGE
 
 
+def test_slow_json_client_returns_its_memory_to_new_keys(new_cluster):
+    member = new_cluster()[1].start(f'--memory-bytes-max={64 * MIB}')
+    call = Client(member)
+    for first in range(0, 120, 10):
+        call('Txn', success=[put_op(b'k/%04d' % n, VALUE) for n in range(first, first + 10)])
+    slow = start_json_range(member).getresponse()
+    assert slow.status == 200
+    for keys in itertools.count(0, 125):
+        slow.read(100)
+        if call.error('Txn', success=[put_op(b'new/%08d' % n, b'') for n in range(keys, keys + 125)]):
+            break
+
+    def has_returned_memory():
+        slow.read(20_000)
+        time.sleep(0.1)
+        return member.metrics()['lockstep_memory_reserved_bytes{account="lists"}'] == 0
+    wait('the end of the response', has_returned_memory, 30)
+
+
 def test_range_succeeds_despite_stalled_json_clients(member, connect):
     with contextlib.closing(start_json_range(member)), contextlib.closing(start_json_range(member)):
         time.sleep(1)
