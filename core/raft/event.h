@@ -37,6 +37,7 @@ struct Event {
     kHasSpace,           // and now it has
     kHistoryDropped,  // index: of a compaction for want of space that this leader proposes; text: why
     kCheckpointStalled,  // it blocks writes, so this leader begins a transfer; text: for how long
+    kSessionsEvicted,    // index: of the last entry that closes one; text: how many, and why
   };
   // Why, for programs: texts are for people.
   enum class Reason : std::uint8_t {

@@ -70,6 +70,7 @@ void Replica::Impl::EvictSessionsIfDue() {
       node_.role() != raft::Role::kLeader || applied() < last_eviction_) {
     return;
   }
+  std::size_t closed = 0;
   for (const SessionId session : SessionsToEvict(machine_.ListSessions(), bytes_max)) {
     const auto proposed =
         node_.Propose(kv::EncodeCommand(kv::CloseSession{session}, OwnCredentials()), node_.now());
@@ -77,8 +78,16 @@ void Replica::Impl::EvictSessionsIfDue() {
       break;
     }
     proposed_.Close(session);
+    ++closed;
   }
   last_eviction_ = node_.log().last_index();
+  if (closed != 0) {
+    Emit(Event::Kind::kSessionsEvicted, last_eviction_,
+         "the responses that sessions have saved take " +
+             std::to_string(machine_.session_reply_bytes()) +
+             " bytes, more than 1/16 of memory-bytes-max; sessions to close: " +
+             std::to_string(closed));
+  }
 }
 
 void Replica::Impl::ResumeConfirmed() {

@@ -310,6 +310,8 @@ RaftEventText TextOfRaftEvent(raft::Event::Kind kind) {
       return {"history-dropped", "compacts the history early"};
     case kCheckpointStalled:
       return {"checkpoint-stalled", "finds its checkpoint stalled"};
+    case kSessionsEvicted:
+      return {"sessions-evicted", "closes sessions for lack of memory"};
   }
   return {"?", "?"};
 }

@@ -301,6 +301,7 @@ void Metrics::Count(const Event& event) {
       break;
     case Event::Kind::kCheckpointStored:
     case Event::Kind::kCheckpointStalled:
+    case Event::Kind::kSessionsEvicted:
     case Event::Kind::kMembershipChanged:
     case Event::Kind::kTransferBegan:
     case Event::Kind::kTransferEnded:

@@ -107,6 +107,10 @@ void NodeObserver::LogEvent(const Event& event) {
       log_->WriteLimited(LogLevel::kWarning, "history-dropped", kRepeatInterval, "history-dropped",
                          {reason});
       break;
+    case Event::Kind::kSessionsEvicted:
+      log_->WriteLimited(LogLevel::kWarning, "sessions-evicted", kRepeatInterval,
+                         "sessions-evicted", {reason});
+      break;
     case Event::Kind::kCheckpointStalled:
       log_->Write(LogLevel::kWarning, "checkpoint-stalled", {reason});
       break;

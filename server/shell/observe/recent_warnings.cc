@@ -19,8 +19,8 @@ constexpr std::string_view kShareableEvents[] = {
     "checkpoint-stalled", "connections-refused", "data-inconsistent",   "disk-stalled",
     "history-dropped",    "member-outdated",     "no-majority",         "no-space",
     "not-serving",        "peer-auth-missing",   "peer-ca-shared",      "peer-lost",
-    "peer-unreachable",   "port-silent",         "snapshot-rejected",   "snapshot-replaced",
-    "stepped-down"};
+    "peer-unreachable",   "port-silent",         "sessions-evicted",    "snapshot-rejected",
+    "snapshot-replaced",  "stepped-down"};
 // Single fields of other events.
 constexpr std::pair<std::string_view, std::string_view> kShareableFields[] = {
     {"setting-without-effect", "setting"},

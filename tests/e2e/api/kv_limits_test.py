@@ -141,6 +141,14 @@ def test_execute_needs_a_session_and_runs_once(call):
     assert call('Range', key=b'k').kvs[0].version == 1
 
 
+def test_closing_sessions_for_memory_is_logged(member):
+    call = Client(member.start(f'--memory-bytes-max={64 * MIB}'))
+    for _ in range(8):
+        session = {'id': call('OpenSession', V1, time_to_live_ms=600_000).session_id, 'sequence': 1}
+        call('Put', V1, session=session, key=b'k', value=b'v' * 1_000_000)
+    member.wait_log('event=sessions-evicted')
+
+
 def test_both_apis_return_the_lease_of_a_key(call):
     call('LeaseGrant', ID=-7, TTL=600)
     call('Put', key=b'k', lease=-7)
