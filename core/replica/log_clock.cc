@@ -11,6 +11,8 @@ namespace {
 
 // The tick interval of an idle cluster while compacted history remains to be swept.
 constexpr Duration kSweepPause = Milliseconds(20);
+// The same while writes are refused until the sweep has freed space.
+constexpr Duration kUrgentSweepPause = Milliseconds(1);
 
 // The most cluster time that a change of leader loses, beside what is not committed. Followers
 // apply a tick up to a heartbeat later than the leader. With a whole second, a script that writes,
@@ -29,6 +31,9 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
     return Instant::Never();
   }
   if (machine.store().history().is_sweeping()) {
+    if (node.LacksSpace() && machine.applied_index() == written_.index) {
+      return std::max(written_at_ + kUrgentSweepPause, retry_at_);
+    }
     return std::max(written_at_ + kSweepPause, retry_at_);
   }
   const std::optional<ClusterTime> expiry = machine.NextExpiry();

@@ -52,7 +52,8 @@ std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
   // The proposal may have been lost in a leader change.
   const bool is_in_flight =
       proposed_ > history.compacted() && now < proposed_at_ + kCompactionRetryTimeout;
-  if (due <= history.compacted() || is_in_flight) {
+  if (due <= history.compacted() || is_in_flight ||
+      machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {  // it refuses compactions
     return std::nullopt;
   }
   proposed_ = due;

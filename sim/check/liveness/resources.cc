@@ -277,7 +277,8 @@ class SizeChecker : public Checker {
     DueCompaction& due = state_.compaction;
     if (limit == 0 || history.past_bytes() <= limit || history.is_sweeping() ||
         history.compacted() >= machine.revision() || raft.role() != Role::kLeader ||
-        due.term != raft.current_term() || due.after != history.compacted()) {
+        due.term != raft.current_term() || due.after != history.compacted() ||
+        reference().auth().AlarmRefuses(kv::Compact{}).has_value()) {
       due = {raft.current_term(), history.compacted()};
     } else if (due.checked < due.deadline) {
       due.checked = raft.now();

@@ -177,6 +177,50 @@ TEST(ClusterTimeTest, HistoryThatExpiresWithoutALeaderStaysDue) {
   EXPECT_EQ(due(1001), revision);
 }
 
+TEST(ClusterTimeTest, NoCompactionIsDueWhileAnAlarmWouldRefuseIt) {
+  Replicas replicas(1, WithIncarnations);
+  const Revision revision = replicas.Put(replicas.Leader(), "k", "v").revision;
+  Retention retention({.history_age = Seconds(1000)});
+  const auto due = [&](std::int64_t second, bool has_alarm) {
+    replicas.Call(
+        1, kv::SetAlarm{.alarm = {.type = kv::Alarm::Type::kCorrupt}, .is_active = has_alarm});
+    return retention.DueCompaction(replicas.replica(1).machine(), 1U << 30U,
+                                   Instant{} + Seconds(second));
+  };
+  EXPECT_EQ(due(0, true), std::nullopt);
+  EXPECT_EQ(due(1000, true), std::nullopt);
+  EXPECT_EQ(due(1001, false), revision);
+}
+
+TEST(ClusterTimeTest, CompactedHistoryIsErasedSoonerWhileWritesAreRefused) {
+  const auto time_to_erase = [](bool lacks_space) {
+    Replicas replicas(1, [](ReplicaConfig& config) {
+      WithIncarnations(config);
+      config.disk_reserve_bytes = 1000;
+    });
+    const std::uint64_t leader = replicas.Leader();
+    kv::Transact puts;
+    for (int key = 0; key < 100; ++key) {
+      puts.transaction.then.emplace_back(
+          kv::Put{.key = std::to_string(key), .without_previous = true});
+    }
+    for (int round = 0; round < 200; ++round) {
+      replicas.Call(leader, puts);
+    }
+    const kv::Machine& machine = replicas.replica(leader).machine();
+    replicas.Call(leader, kv::Compact{machine.revision()});
+    if (lacks_space) {
+      replicas.SetFreeBytes(leader, 0);
+    }
+    const Instant began = replicas.now();
+    while (machine.store().history().is_sweeping()) {
+      replicas.Run(Milliseconds(10));
+    }
+    return replicas.now() - began;
+  };
+  EXPECT_LT(time_to_erase(true).ns, time_to_erase(false).ns * 2 / 3);
+}
+
 TEST(ClusterTimeTest, HistoryIsCompactedToItsNumberOfRevisionsOncePerInterval) {
   Replicas replicas(1, WithIncarnations);
   const Revision oldest = replicas.Put(replicas.Leader(), "k", "1").revision;
