@@ -182,6 +182,17 @@ TEST(DoctorTest, LaggingVotersDoNotCountForTheQuorum) {
   EXPECT_TRUE(cluster.Found().starts_with("quorum-lost "));
 }
 
+TEST(DoctorTest, DoesNotSuggestARecoveryWhileTheQuorumCatchesUp) {
+  SurveyedCluster cluster(3);
+  cluster.Kill(3);
+  cluster.peer(2).set_lagging(true);
+  cluster.peer(2).set_state("snapshot");
+  EXPECT_TRUE(cluster.Found().starts_with("quorum-lost "));
+  EXPECT_EQ(cluster.Output(false).out.find("lockstepctl recover"), std::string::npos);
+  cluster.Kill(2);
+  EXPECT_NE(cluster.Output(false).out.find("lockstepctl recover"), std::string::npos);
+}
+
 TEST(DoctorTest, AMemberWithPeersNeedsSpaceForTheLeadersData) {
   for (const int last : {1, 3}) {
     SurveyedCluster cluster(static_cast<std::uint64_t>(last));

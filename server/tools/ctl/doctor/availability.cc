@@ -285,8 +285,13 @@ class Availability {
           }
         }
       }
+      // Such a quorum is not lost, and a recovery would discard members that only lag.
+      const bool is_catching_up =
+          LeaderResponded() && CountVoters(view_, UnreachableMembers(view_)).fault_tolerance() >= 0;
       found_.push_back({&findings::kQuorumLost, 0, message,
-                        IsLeaderBlocked() ? kUnblockLeader : kRestoreQuorum});
+                        IsLeaderBlocked() ? kUnblockLeader
+                        : is_catching_up  ? kAwaitCatchUp
+                                          : kRestoreQuorum});
       return;
     }
     if (voters.fault_tolerance() <= 0 && voters.all > 1) {
