@@ -133,6 +133,12 @@ class Node {
   // leader when a quorum last answered. Safe as long as its own clock drifts no more than
   // clock_drift_ppm allows.
   std::optional<Index> FreshIndex(Duration max_age, Instant now);
+  // The basis of FreshIndex(): at `since`, no entry after `index` was committed.
+  struct Freshness {
+    Instant since;
+    Index index;
+  };
+  const std::optional<Freshness>& freshness() const { return freshness_; }
 
   // Whether this node leads and has asked another to take over: from then on it has no lease.
   bool transfer_voids_lease() const;
@@ -392,11 +398,6 @@ class Node {
   bool blocks_election_ = false;
   FailureDetector detector_;
   ForwardedReads forwarded_;
-  // At `since` nothing was committed anywhere beyond `index`. Stays true for ever.
-  struct Freshness {
-    Instant since;
-    Index index;
-  };
   std::optional<Freshness> freshness_;
   bool clock_is_behind_ = false;  // shows less than it did before
   Instant went_back_{-1};         // what it had shown when it last went back

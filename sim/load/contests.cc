@@ -81,8 +81,11 @@ void GetBesideCrowd(const Contest& contest, const char* method,
   get.set_key(contest.prefix);
   get.set_serializable(true);
   ContestCalls crowd;
-  while (std::ssize(crowd) < contest.settings.memory_bytes / kMemoryPerClient) {
-    crowd.push_back(contest.connect(true).Open(method, request));
+  for (std::int64_t bytes = 0; bytes < contest.settings.memory_bytes; bytes += kMemoryPerClient) {
+    LoadClient paused = contest.connect(true);
+    for (int i = 0; i < 3; ++i) {
+      crowd.push_back(paused.Open(method, request));
+    }
     LoadClient client = contest.connect(false);
     const Instant began = client.process().Now();
     client.Call("KV/Range", get);
@@ -135,6 +138,21 @@ void CompeteWithPausedClients(const Contest& contest) {
   for (pb::WatchResponse response; response.events().empty() && !response.canceled();) {
     client.Read(*stream, &response);
   }
+}
+
+void CompeteForLastMemory(const Contest& contest, std::int64_t free_bytes) {
+  const std::int64_t value_bytes = contest.settings.saturated_value_bytes;
+  pb::RangeRequest get = ListRequest(contest.prefix, /*is_descending=*/false);
+  get.set_limit(1);
+  ContestCalls crowd;
+  while (std::ssize(crowd) * value_bytes < free_bytes * 3 / 4) {
+    crowd.push_back(contest.connect(true).Open("KV/Range", get));
+  }
+  LoadClient client = contest.connect(false);
+  client.process().Sleep(ElectionTimeouts(contest, 1));
+  pb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
+  list.set_limit(free_bytes * 2 / 3 / value_bytes);
+  client.Retry("KV/Range", list, ElectionTimeouts(contest, std::int64_t{3} * kPausedContestants));
 }
 
 }  // namespace lockstep::sim

@@ -1,8 +1,9 @@
-// Clients that compete for one resource of one member. Both functions throw Violation if a client starves.
+// Clients that compete for one resource of one member. The functions throw Violation if a client starves.
 
 #ifndef LOCKSTEP_SIM_LOAD_CONTESTS_H_
 #define LOCKSTEP_SIM_LOAD_CONTESTS_H_
 
+#include <cstdint>
 #include <functional>
 #include <string>
 
@@ -21,6 +22,8 @@ struct Contest {
 void CompeteWithGreedyClients(const Contest& contest);
 // For each kind of response, paused clients take the memory and stay. Another client must get its own. Deletes the keys.
 void CompeteWithPausedClients(const Contest& contest);
+// Paused clients with small responses take the memory that the data leaves. Another client must get a list of that size.
+void CompeteForLastMemory(const Contest& contest, std::int64_t free_bytes);
 
 }  // namespace lockstep::sim
 

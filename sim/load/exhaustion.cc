@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -63,11 +64,16 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
   }
 }
 
-void ExhaustIndex(LoadClient& client, const Settings& settings) {
+void ExhaustIndex(LoadClient& client, const Contest& contest) {
+  const Settings& settings = contest.settings;
   const std::int64_t key_memory = 280 + 2 * settings.filling_key_bytes;
   std::int64_t keys = 0;
   net::CallStatus status;
+  bool has_competed = false;
   while (status.ok() && keys * key_memory < settings.memory_bytes) {
+    if (keys * key_memory >= settings.memory_bytes / 3 && !std::exchange(has_competed, true)) {
+      CompeteForLastMemory(contest, settings.memory_bytes / 2 - keys * key_memory);
+    }
     etcdserverpb::TxnRequest request;
     for (int i = 0; i < 16; ++i) {
       std::string key = absl::StrCat(kFillingPrefix, keys++, "/");
@@ -84,18 +90,45 @@ void ExhaustIndex(LoadClient& client, const Settings& settings) {
   }
 }
 
-}  // namespace
-
-void ExhaustMemory(LoadClient& client, const Settings& settings) {
-  ExhaustWatches(client, settings);
-  ExhaustSessions(client, settings);
-  ExhaustIndex(client, settings);
+void DeleteAndWriteAgain(LoadClient& client, const Settings& settings) {
   etcdserverpb::DeleteRangeRequest removal;
   client.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));
   client.process().Sleep(Microseconds(6 * settings.election_timeout_us));
   etcdserverpb::PutRequest put;
   put.set_key(kFillingPrefix);
   client.Call("KV/Put", put);
+}
+
+}  // namespace
+
+void ExhaustMemory(const Contest& contest) {
+  const Settings& settings = contest.settings;
+  LoadClient client = contest.connect(false);
+  ExhaustWatches(client, settings);
+  ExhaustSessions(client, settings);
+  ExhaustIndex(client, contest);
+  DeleteAndWriteAgain(client, settings);
+}
+
+void ExhaustDisk(LoadClient& client, const Settings& settings, Random& random) {
+  std::int64_t bytes = 0;
+  net::CallStatus status;
+  while (status.ok() && bytes < settings.disk_bytes) {
+    etcdserverpb::TxnRequest request;
+    for (int i = 0; i < 8; ++i, bytes += settings.saturated_value_bytes) {
+      etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
+      put.set_key(absl::StrCat(kFillingPrefix, bytes));
+      put.set_value(RandomValue(random, settings));
+    }
+    status = client.Try("KV/Txn", request);
+  }
+  if (status.code != absl::StatusCode::kResourceExhausted || bytes < settings.disk_bytes / 3) {
+    throw Violation("machine-limits",
+                    absl::StrCat("a disk has ", settings.disk_bytes >> 10, " KiB, but after ",
+                                 bytes >> 10, " KiB of values, a write ",
+                                 status.ok() ? "succeeded" : "failed: " + status.text));
+  }
+  DeleteAndWriteAgain(client, settings);
 }
 
 }  // namespace lockstep::sim

@@ -1,16 +1,17 @@
-// A client that takes lasting memory until a node refuses it.
+// A client that takes lasting memory or disk space until a node refuses it.
 
 #ifndef LOCKSTEP_SIM_LOAD_EXHAUSTION_H_
 #define LOCKSTEP_SIM_LOAD_EXHAUSTION_H_
 
-#include "sim/load/load_client.h"
-#include "sim/plan/plan.h"
+#include "sim/load/contests.h"
 
 namespace lockstep::sim {
 
 // Adds watches, then sessions, and then keys. Throws Violation if a limit is missing, comes too early, or outlasts its cause.
-// REQUIRES: settings.memory_bytes != 0.
-void ExhaustMemory(LoadClient& client, const Settings& settings);
+// REQUIRES: contest.settings.memory_bytes != 0.
+void ExhaustMemory(const Contest& contest);
+// Likewise with values that cannot be compressed. REQUIRES: settings.disk_bytes != 0.
+void ExhaustDisk(LoadClient& client, const Settings& settings, Random& random);
 
 }  // namespace lockstep::sim
 

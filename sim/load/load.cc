@@ -87,13 +87,7 @@ void Load::Stop() {
 void Load::Put(LoadClient& client, std::int64_t key) {
   pb::PutRequest request;
   request.set_key(absl::StrCat(kLoadPrefix, key % settings_.saturated_keys));
-  std::string value(static_cast<std::size_t>(settings_.saturated_value_bytes), '\0');
-  std::uint64_t bits = 0;
-  for (char& byte : value) {
-    bits = bits < 256 ? random_.Next() : bits >> 8;
-    byte = static_cast<char>(bits);
-  }
-  request.set_value(std::move(value));
+  request.set_value(RandomValue(random_, settings_));
   client.Call("KV/Put", request);
 }
 
@@ -370,7 +364,16 @@ void Load::StartBulkRequests() {
 }
 
 void Load::StartExhaustingMemory() {
-  Start([this, client = Connect(members_.front())]() mutable { ExhaustMemory(client, settings_); });
+  Start([this] {
+    ExhaustMemory(
+        {settings_, kLoadPrefix, std::bind_front(&Load::Connect, this, members_.front())});
+  });
+}
+
+void Load::StartExhaustingDisk() {
+  Start([this, client = Connect(members_.front())]() mutable {
+    ExhaustDisk(client, settings_, random_);
+  });
 }
 
 void Load::StartCleanup() {

@@ -45,6 +45,8 @@ class Load {
   void StartBulkRequests();
   // See Settings::filling_key_bytes.
   void StartExhaustingMemory();
+  // See Settings::fills_disk.
+  void StartExhaustingDisk();
   // Deletes what visits have left, and compacts all history.
   void StartCleanup();
   // Deletes all keys of the phase, and compacts all history.

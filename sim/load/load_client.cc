@@ -106,4 +106,14 @@ etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool wi
   return request;
 }
 
+std::string RandomValue(Random& random, const Settings& settings) {
+  std::string value(static_cast<std::size_t>(settings.saturated_value_bytes), '\0');
+  std::uint64_t bits = 0;
+  for (char& byte : value) {
+    bits = bits < 256 ? random.Next() : bits >> 8;
+    byte = static_cast<char>(bits);
+  }
+  return value;
+}
+
 }  // namespace lockstep::sim

@@ -10,10 +10,12 @@
 #include <string>
 #include <string_view>
 
+#include "core/random.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/transport.h"
 #include "sim/base/process.h"
 #include "sim/machine/rpc_network.h"
+#include "sim/plan/plan.h"
 
 namespace lockstep::sim {
 
@@ -68,6 +70,8 @@ Request* SetPrefix(std::string prefix, Request* request) {
 etcdserverpb::RangeRequest ListRequest(const std::string& prefix, bool is_descending);
 etcdserverpb::TxnRequest WritingListRequest(const std::string& prefix);
 etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool with_previous);
+// Returns a value of the saturated phase. It cannot be compressed.
+std::string RandomValue(Random& random, const Settings& settings);
 
 }  // namespace lockstep::sim
 

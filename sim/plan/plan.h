@@ -162,6 +162,7 @@ struct Settings {
   std::int64_t paused_writers = 0;
   std::int64_t bulk_keys = 0;
   std::int64_t filling_key_bytes = 0;
+  std::int64_t fills_disk = 0;  // 0 or 1
   std::int64_t absence_us = 0;
   std::int64_t repeats_faults = 0;  // 0 or 1
   std::int64_t contests = 0;        // 1: with greedy clients; 2: with paused clients

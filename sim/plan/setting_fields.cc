@@ -254,6 +254,10 @@ const std::vector<SettingField>& SettingFields() {
        "After the rounds, a client adds watches, and then keys of this length, until they are "
        "refused. It deletes all at once, and must be able to write again. Needs memory_bytes.",
        &Settings::filling_key_bytes, 0, 4000},
+      {"fills_disk",
+       "1: after the rounds, a client adds values until they are refused. It deletes all at once, "
+       "and must be able to write again. Needs disk_bytes.",
+       &Settings::fills_disk, 0, 1},
       {"absence_us",
        "After the rounds, a follower is down for this long, and must then catch up while writes "
        "continue.",

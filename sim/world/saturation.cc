@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <map>
 #include <numeric>
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/memory/ledger.h"
 #include "sim/base/heap.h"
 #include "sim/check/checker.h"
@@ -43,6 +45,25 @@ std::uint64_t BytesInValueFiles(const Disk& disk) {
     bytes += storage::ValueFileNumber(name) ? disk.Content(name).size() : 0;
   }
   return bytes;
+}
+
+// Returns a sentence with the block sizes that take the most memory, as a clue to their owners.
+std::string DescribeLargestUses(const Heap& heap) {
+  std::map<std::size_t, std::uint64_t> counts;
+  for (const auto& generation : heap.CountBlocks()) {
+    for (const auto& [size, count] : generation) {
+      counts[size] += count;
+    }
+  }
+  std::vector<std::pair<std::size_t, std::uint64_t>> uses(counts.begin(), counts.end());
+  std::ranges::stable_sort(uses, std::greater(),
+                           [](const auto& use) { return use.first * use.second; });
+  uses.resize(std::min<std::size_t>(uses.size(), 6));
+  std::string text = ". Its largest uses of memory are";
+  for (const auto& [size, count] : uses) {
+    absl::StrAppend(&text, " ", count, "x", size);
+  }
+  return text + " bytes";
 }
 
 void CheckFairness(const char* client, const std::vector<std::uint64_t>& calls) {
@@ -98,6 +119,12 @@ void Saturation::Run() {
   if (settings_.filling_key_bytes != 0 && settings_.memory_bytes != 0) {
     load_.StartExhaustingMemory();
     AwaitClients();
+  }
+  if (settings_.fills_disk != 0) {
+    CheckLeaderIsStable();
+    load_.StartExhaustingDisk();
+    AwaitClients();
+    terms_ = world_.judge().terms_led();  // a leader whose disk fills first transfers leadership
   }
   CheckRelease(before);
   CheckLeaderIsStable();
@@ -429,13 +456,17 @@ void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
       if (usage.*amount > before.at(id).*amount + margin) {
         Fail("steady-usage", world_.node(id), "has ", usage.*amount, " ", what,
              " after all keys of the saturated phase were deleted, but had ", before.at(id).*amount,
-             " before it");
+             " before it",
+             amount == &Usage::heap_bytes ? DescribeLargestUses(*world_.node(id).machine().heap())
+                                          : "");
       }
     };
-    // The log and the caches stay filled. Only bulk keys fill the cache of decompressed values.
+    // The log and the caches stay filled. Only bulk keys fill the cache of decompressed values, and only long keys
+    // that of SQLite.
+    const std::int64_t cache_bytes = (2 << 20) + (settings_.bulk_keys == 0 ? 0 : 3 << 20) +
+                                     (settings_.filling_key_bytes == 0 ? 0 : 1 << 20);
     check("bytes of memory", &Usage::heap_bytes,
-          static_cast<std::uint64_t>(settings_.memory_bytes / 8 +
-                                     (settings_.bulk_keys == 0 ? 2 << 20 : 5 << 20)));
+          static_cast<std::uint64_t>(settings_.memory_bytes / 8 + cache_bytes));
     check("bytes of value files", &Usage::value_file_bytes,
           4 * world_.node(id).config().checkpoint_bytes + (1 << 20));
     check("bytes in the ledger's account for data", &Usage::data_account, 4 << 10);

@@ -135,6 +135,10 @@ class Judge {
   const CanonicalLog& canonical() const { return canonical_; }
   const ExactlyOnce& exactly_once() const { return exactly_once_; }
   const Reference& reference() const { return exactly_once_.reference(); }
+  // When a leader appended this committed entry, if the run has seen that.
+  std::optional<SimTime> WrittenAt(Index index) const {
+    return lease_ends_.WrittenAt(index, canonical_);
+  }
   std::size_t terms_led() const { return election_safety_.terms_led(); }
 
  private:

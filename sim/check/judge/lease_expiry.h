@@ -38,8 +38,9 @@ class LeaseExpiryChecker {
   // Skips the new expiries without checking them.
   void Skip(const Reference& reference) { checked_ = reference.expiries().size(); }
 
- private:
   std::optional<SimTime> WrittenAt(Index index, const CanonicalLog& log) const;
+
+ private:
   // The true time between two entries, without the gaps between terms.
   Duration TimeLed(Index first, Index last, const CanonicalLog& log) const;
 

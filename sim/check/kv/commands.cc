@@ -1,7 +1,10 @@
-// Checks the results and the audit records of commands.
+// Checks the results, the permissions and the audit records of commands.
 
+#include <cstddef>
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -11,6 +14,7 @@
 #include "core/kv/auth/audit.h"
 #include "core/kv/codec.h"
 #include "sim/check/checker.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
@@ -20,11 +24,14 @@ class CommandChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode&) override { commands_.clear(); }
+  void Started(const SimNode& node) override { commands_.erase(node.number()); }
 
-  void RequestArrives(const SimNode&, const Request& request) override {
+  void RequestArrives(const SimNode& node, const Request& request) override {
     if (std::optional<kv::Command> command = CommandOf(request); command.has_value()) {
-      commands_.insert_or_assign(request.id, *std::move(command));
+      if (IsUnrepeatable(*command)) {
+        ++arrivals_[HashOf(*command)];
+      }
+      commands_[node.number()].insert_or_assign(request.id, *std::move(command));
     }
   }
 
@@ -36,7 +43,10 @@ class CommandChecker : public Checker {
   }
 
   void Responds(const SimNode& node, const Reply& reply) override {
-    const auto command = commands_.extract(reply.id);
+    const auto command = commands_[node.number()].extract(reply.id);
+    if (!command.empty() && IsUnrepeatable(command.mapped()) && HasReference(node)) {
+      CheckEntryCount(node, command.mapped());
+    }
     if (command.empty() || std::holds_alternative<Refusal>(reply.result)) {
       return;
     }
@@ -61,7 +71,73 @@ class CommandChecker : public Checker {
   }
 
  private:
-  std::map<RequestId, kv::Command> commands_;
+  static bool IsUnrepeatable(const kv::Command& command) {
+    const auto* const transact = std::get_if<kv::Transact>(&command);
+    return transact != nullptr && transact->session == SessionId() && kv::CanWrite(*transact);
+  }
+  static std::size_t HashOf(const kv::Command& command) {
+    return std::hash<std::string>()(IdentityOf(command));
+  }
+
+  // Without a session, only a client may repeat a write.
+  void CheckEntryCount(const SimNode& node, const kv::Command& command) {
+    const std::vector<Index>* const entries = reference().EntriesWith(command);
+    if (entries != nullptr && entries->size() > 1 && entries->size() > arrivals_[HashOf(command)]) {
+      Fail<kAtResponse>("exactly-once", node, "responded to a write that is in ", entries->size(),
+                        " committed entries, the last at index ", entries->back(),
+                        ", but the number of requests for it is ", arrivals_[HashOf(command)]);
+    }
+  }
+
+  std::map<NodeId, std::map<RequestId, kv::Command>> commands_;  // by machine
+  std::map<std::size_t, std::size_t> arrivals_;                  // at any node, by HashOf()
+};
+
+// After each change of users or roles, a node permits what the model does, for all keys that were ever granted. Few
+// requests would meet a permission that a cache has kept too long.
+class PermissionChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void StepDone(const SimNode& node) override {
+    const kv::Machine& machine = node.replica().machine();
+    const ModelAuth& model = reference().auth();
+    if (model.revision == checked_ || machine.applied_index() != reference().last_index() ||
+        machine.is_applying() || !HasReference(node) || judge_.promises_are_void()) {
+      return;
+    }
+    checked_ = model.revision;
+    for (const auto& [role, permissions] : model.roles) {
+      for (const kv::Permission& permission : permissions) {
+        if (!permission.key.empty() && keys_.size() < kKeysMax) {
+          keys_.insert(permission.key);
+        }
+      }
+    }
+    for (const auto& [user, account] : model.users) {
+      for (const std::string& key : keys_) {
+        Compare(node, user, {Need::kRead, {key, ""}});
+        Compare(node, user, {Need::kWrite, {key, ""}});
+      }
+    }
+  }
+
+ private:
+  static constexpr std::size_t kKeysMax = 16;
+
+  void Compare(const SimNode& node, const std::string& user, const Need& need) const {
+    using Type = kv::Permission::Type;
+    const bool reads = need.kind == Need::kRead;
+    const bool permits = node.replica().machine().auth().Permits(
+        user, reads ? Type::kRead : Type::kWrite, need.keys.key, "");
+    if (permits != reference().auth().Covers(user, need)) {
+      Fail("reference-state", node, permits ? "lets " : "does not let ", Quoted(user),
+           reads ? " read " : " write ", Quoted(need.keys.key), ", contrary to the user's roles");
+    }
+  }
+
+  std::uint64_t checked_ = 0;  // the revision of the model's auth state
+  std::set<std::string> keys_;
 };
 
 // The action, subject and detail of a successful command's audit record. Empty if it gets none.
@@ -150,7 +226,8 @@ class AuditChecker : public Checker {
 }  // namespace
 
 void Checkers::AddCommandCheckers() {
-  AddToEach<CommandChecker>();
+  AddToAll<CommandChecker>();
+  AddToEach<PermissionChecker>();
   AddToEach<AuditChecker>();
 }
 

@@ -341,6 +341,41 @@ class ReplayChecker : public Checker {
   Index highest_;  // the highest index that any process of the node has applied
 };
 
+// What a node believes about the age of its data is true, whether or not a bounded read relies on it.
+class FreshnessChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { committed_.clear(); }
+
+  void BeforeInput(const SimNode& node, Instant local) override {
+    const Index index = judge_.canonical().last_index();
+    if (committed_.empty() || committed_.rbegin()->second != index) {
+      committed_.emplace(std::max(local, RaftOf(node).now()), index);
+    }
+  }
+
+  void StepDone(const SimNode& node) override {
+    const auto& claim = RaftOf(node).freshness();
+    if (!claim.has_value() || !HasReference(node) || judge_.promises_are_void()) {
+      return;
+    }
+    const auto later = committed_.lower_bound(claim->since);
+    if (later == committed_.begin()) {
+      return;
+    }
+    if (const auto& [at, index] = *std::prev(later); index > claim->index) {
+      Fail("read-freshness", node, "takes index ", claim->index, " for the latest as of ",
+           (RaftOf(node).now() - claim->since).ns / 1000, " us ago, but index ", index,
+           " was committed ", (claim->since - at).ns / 1000, " us before that");
+    }
+    committed_.erase(committed_.begin(), std::prev(later));
+  }
+
+ private:
+  std::map<Instant, Index> committed_;  // by the node's clock
+};
+
 // A leader confirms a read only by a majority's responses to heartbeats that it sent after the read arrived (§6.4). The
 // result is rarely stale without that, so the step itself is checked.
 class ReadQuorumChecker : public Checker {
@@ -475,6 +510,7 @@ void Checkers::AddReadCheckers() {
   AddToEach<LocalReadChecker>();
   AddToEach<ReadChecker>();
   AddToEach<ReplayChecker>();
+  AddToEach<FreshnessChecker>();
   AddToEach<ReadQuorumChecker>();
 }
 

@@ -52,6 +52,8 @@ struct ModelAuth {
   // Returns "" if the credentials identify no user.
   std::string NameOf(const kv::Credentials& sender) const;
   bool IsRoot(const kv::Credentials& sender) const;
+  // Whether the roles of the user, other than root, grant a need of kind kRead or kWrite.
+  bool Covers(const std::string& user, const Need& need) const;
   Error Denies(const kv::Credentials& sender, const Needs& needs) const;
   Error AlarmRefuses(const kv::Command& command) const;
 
@@ -72,7 +74,6 @@ struct ModelAuth {
   std::set<kv::Alarm> alarms = {};
 
  private:
-  bool Covers(const std::string& user, const Need& need) const;
   Error ChangeUser(const kv::AuthChange& change);
   Error ChangeRole(const kv::AuthChange& change);
 };

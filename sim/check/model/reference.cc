@@ -11,10 +11,7 @@
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
-namespace {
 
-// Returns a key that is equal for all copies of a command. A retry in a session may acknowledge more than the original,
-// and a leader may rewrite a command for members of release 0.1.
 std::string IdentityOf(const kv::Command& command) {
   if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
     return kv::EncodeCommand(kv::OpenSession{open->time_to_live});
@@ -32,8 +29,6 @@ std::string IdentityOf(const kv::Command& command) {
   kv::FitFirstRelease(fit.transaction);
   return kv::EncodeCommand(fit);
 }
-
-}  // namespace
 
 void Reference::BeginWith(const kv::Image& image) {
   std::string error;

@@ -23,6 +23,10 @@
 
 namespace lockstep::sim {
 
+// Returns a key that is equal for all copies of a command. A retry in a session may acknowledge more than the original,
+// and a leader may rewrite a command for members of release 0.1.
+std::string IdentityOf(const kv::Command& command);
+
 class Reference {
  public:
   // To be called before the first entry.

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -139,6 +140,58 @@ class StaleTermChecker : public Checker {
   std::optional<raft::Progress> before_;
 };
 
+// A node responds to the leader of an earlier term, which would otherwise never learn of the later one (§3.3). It may
+// wait only until its own term and vote are durable.
+class StaleLeaderChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    if ((std::holds_alternative<raft::AppendEntries>(message.body) ||
+         std::holds_alternative<raft::InstallSnapshot>(message.body)) &&
+        message.term < raft.current_term() && MustAccept(node, message) &&
+        message.origin == judge_.committed_membership().origin && state_.is_durable &&
+        state_.written == raft::HardState{raft.current_term(), raft.voted_for()}) {
+      state_.ignored.insert(message.from);
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    for (const raft::Message& message : effects.messages) {
+      state_.ignored.erase(message.to);
+      // A slow checkpoint can delay the report within the replica.
+      state_.is_durable |=
+          state_.is_reported && std::holds_alternative<raft::AppendEntriesReply>(message.body);
+    }
+    if (!state_.ignored.empty()) {
+      Fail("follower-progress", node, "is in term ", RaftOf(node).current_term(),
+           ", but did not respond to node ", *state_.ignored.begin(),
+           ", which leads an earlier one");
+    }
+    if (effects.write.has_value() && effects.write->hard_state.has_value()) {
+      state_ = {.write = effects.write->id, .written = effects.write->hard_state};
+    }
+  }
+
+  void LogReported(const SimNode&, WriteId last) override {
+    state_.is_reported = last >= state_.write;
+  }
+
+ private:
+  struct State {
+    WriteId write;  // the last one with a term and a vote
+    std::optional<raft::HardState> written;
+    bool is_reported = false;
+    bool is_durable = false;  // it was reported, and the node has responded to a leader since
+    std::set<NodeId> ignored = {};
+  };
+
+  State state_;
+};
+
 // Whether the chunk would exceed the limit even without its last row. The margin allows for the overhead of rows.
 bool IsOverLimit(const raft::SnapshotPart& chunk, std::uint64_t bytes_max) {
   const std::uint64_t allowed = 2 * bytes_max + 4096;
@@ -186,6 +239,7 @@ class MessageSizeChecker : public Checker {
 void Checkers::AddReplicationCheckers() {
   AddToEach<ReplicationChecker>();
   AddToEach<StaleTermChecker>();
+  AddToEach<StaleLeaderChecker>();
   AddToAll<MessageSizeChecker>();
 }
 

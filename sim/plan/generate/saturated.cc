@@ -60,6 +60,9 @@ void DrawOverload(Random& random, Settings& settings) {
   settings.bulk_keys = Pick(random, {0, 0, 200});
   DrawSpeeds(random, 1 << 20, settings);
   settings.contests = random.Between(1, 2);
+  if (settings.contests == 2) {
+    settings.pending_requests_max = 600;  // the paused clients send more
+  }
 }
 
 void DrawAbsence(Random& random, Settings& settings) {
@@ -71,6 +74,10 @@ void DrawAbsence(Random& random, Settings& settings) {
   settings.filling_key_bytes = Pick(random, {0, 500, 900});
   settings.snapshot_bytes_per_second = Pick(random, {400'000, 400'000, 32 << 20});
   settings.value_file_bytes_min = 4096;
+  if (settings.filling_key_bytes == 0) {
+    settings.fills_disk = 1;
+    settings.disk_bytes = 24 << 20;
+  }
 }
 
 // A restart would hide the leaks of its node, so most faults leave the process running.

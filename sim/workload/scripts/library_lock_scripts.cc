@@ -120,6 +120,22 @@ class Contender {
                      token.value));
   }
 
+  // The client may rely on its lease for one TTL from the last renewal in the log, even if no partition follows.
+  void CheckExpiry(const net::LeaseKeeper& lease, Duration drift) const {
+    const auto& leases = user_.store().leases();
+    const auto found = leases.find({static_cast<std::uint64_t>(lease.id())});
+    const std::optional<SimTime> renewed =
+        found == leases.end() ? std::nullopt : user_.world.judge.WrittenAt(found->second.entry);
+    if (!renewed.has_value()) {
+      return;
+    }
+    const Duration left = *renewed + lease.time_to_live() - user_.world.scheduler.now();
+    const Duration excess = lease.expiry() - user_.process.Now() - left;
+    Require(user_, excess <= drift, kLockExclusion,
+            absl::StrCat("it relies on its lease for ", excess.ns / 1000,
+                         " us longer than its last renewal guarantees"));
+  }
+
   void Hold(const net::Lock& lock, const std::vector<CallStart>& starts) {
     const net::LeaseKeeper& lease = lock.lease();
     const ClockBounds& clocks = user_.world.judge.clocks();
@@ -142,6 +158,9 @@ class Contender {
                                 (lease.expiry() - user_.process.Now()).ns / Milliseconds(1).ns,
                                 " ms, but its key ", lock.key(), " is already deleted"),
                    {LastChangeOf(user_, lock.key())});
+      }
+      if (clocks.LeasesHold()) {
+        CheckExpiry(lease, drift);
       }
       if (user_.process.Now() >= end) {
         return;

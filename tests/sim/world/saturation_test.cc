@@ -111,5 +111,9 @@ TEST_F(SaturationTest, ANodeRecoversFromAFullIndex) {
   EXPECT_EQ(PropertyBrokenBy(&Settings::filling_key_bytes, [](World&) {}), "");
 }
 
+TEST_F(SaturationTest, ANodeRecoversFromAFullDisk) {
+  EXPECT_EQ(PropertyBrokenBy(&Settings::fills_disk, [](World&) {}), "");
+}
+
 }  // namespace
 }  // namespace lockstep::sim
