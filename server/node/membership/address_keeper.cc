@@ -303,9 +303,13 @@ void AddressKeeper::FindClientAddress(const std::string& listed, const std::stri
   }
   // Clients may not be able to reach the listen address, so keep the listed one while it works.
   const bool hides = IsLoopback(address) && !IsLoopback(listed);
-  if (!listed.empty() && !hides && !IsSelf(listed, Port::kClients) &&
-      IsSelf(address, Port::kClients)) {
+  if (listed.empty() || hides || IsSelf(listed, Port::kClients)) {
+    return;
+  }
+  if (IsSelf(address, Port::kClients)) {
     correction->client = address;
+  } else {
+    correction->pending = true;  // the probe may have failed only this time
   }
 }
 

@@ -48,8 +48,9 @@ class AddressKeeper {
   struct Correction {
     std::optional<std::string> peer;
     std::optional<std::string> client;
-    bool pending = false;  // no peer has reported yet where it reaches this node
-    std::string error;     // why the entry stays unchanged although the settings differ
+    bool pending =
+        false;  // undecided: no peer has reported where it reaches this node, or no probe succeeded
+    std::string error;  // why the entry stays unchanged although the settings differ
   };
   // A peer or client address to query for members.
   struct Endpoint {

@@ -3,6 +3,10 @@
 Here a Member stands for a host with its addresses. Node N takes the data directory nodeN from host to host.
 """
 
+import resource
+import socket
+import time
+
 import pytest
 
 from harness.membership import NameServer, voter_ids, wait_voters
@@ -95,6 +99,23 @@ def test_other_cluster_at_the_old_addresses_stays_separate(old, new):
     assert_works_at(start_all(new))
     ctl(old, 'get', 'after', code=NOT_FOUND)
     assert voter_ids(*old)
+
+
+def test_failed_probe_of_the_new_client_address_is_repeated(old, new):
+    def start_alone(host):
+        return start(1, host, '--bootstrap-expect=1', f'--discover={host.peer}')
+    write_and_stop([start_alone(old[0])])
+    host, port = old[0].client.split(':')
+    with socket.create_server((host, int(port))) as silent:
+        silent.settimeout(30)
+        moved = start_alone(new[0])
+        # While the node waits for a response from its old address, it runs out of file descriptors.
+        with silent.accept()[0]:
+            limits = resource.prlimit(moved.process.pid, resource.RLIMIT_NOFILE)
+            resource.prlimit(moved.process.pid, resource.RLIMIT_NOFILE, (1, limits[1]))
+            time.sleep(2.5)
+            resource.prlimit(moved.process.pid, resource.RLIMIT_NOFILE, limits)
+    moved.wait_log('event=address-updated')
 
 
 def test_bootstrapped_members_use_discovery(old, new):
