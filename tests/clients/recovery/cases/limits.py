@@ -76,6 +76,22 @@ def connection_memory(scene):
     watch_beside_connections(scene, 2048)  # at 32 KiB each, they would take all of it
 
 
+@case('new keys need the memory of a connection')
+def closed_connection(scene):
+    """The member closes its newest connections, which are those of the clients."""
+    scene.start(memory_bytes_max='64MiB')
+    scene.start_revision = scene.sync()
+    with contextlib.ExitStack() as others:
+        for _ in range(800):
+            others.enter_context(other_connection(scene, NO_WINDOW))
+        scene.watch().wait('created')
+        for first in range(0, 90_000, 125):
+            scene.call('Txn', success=[rpc.put_op(b'%08d' % number, b'') for number in range(first, first + 125)])
+        if not scene.is_etcd:
+            scene.member.wait_log('connections-refused')
+        scene.write(3)
+
+
 @case('the request is too large')
 def large_request(scene):
     scene.start('--max-request-bytes=100000')
