@@ -37,7 +37,8 @@ NetworkSettings NetworkSettingsOf(const Settings& settings) {
           .bytes_per_second = number(settings.link_bytes_per_second),
           .queue_bytes = number(settings.link_queue_bytes),
           .reports_losses = settings.reports_losses != 0,
-          .reports_immediately = settings.reports_losses == 2};
+          .reports_immediately = settings.reports_losses == 2,
+          .reset_permille = settings.reports_losses == 0 ? 0 : number(settings.reset_permille)};
 }
 
 Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients,
@@ -307,6 +308,14 @@ std::optional<raft::Message> Network::Take(const Event& event) {
     return std::nullopt;
   }
   ++delivered_;
+  if (settings_.reset_permille > 0) {
+    if (Link& link = LinkOf(arrived.route.from, arrived.route.to);
+        link.random.Chance(settings_.reset_permille, 1000)) {
+      link.lost_in_sequence = true;
+      fault_free_.Disturbed(scheduler_.now());
+      NoticeLossAt(scheduler_.now(), arrived.route.from, arrived.route.to);
+    }
+  }
   if (listener_ != nullptr) {
     listener_->Delivered(message, arrived.route);
   }

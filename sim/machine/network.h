@@ -59,6 +59,8 @@ struct NetworkSettings {
   bool reports_losses = false;
   // Or with one that is still cut, as when connections are refused.
   bool reports_immediately = false;
+  // Messages that arrive, but are reported as lost, as when a connection is reset.
+  std::uint64_t reset_permille = 0;
 };
 
 NetworkSettings NetworkSettingsOf(const Settings& settings);

@@ -129,6 +129,7 @@ struct Settings {
   std::int64_t link_bytes_per_second = 0;  // 0: unlimited
   std::int64_t link_queue_bytes = 1 << 20;
   std::int64_t reports_losses = 0;  // 1: senders learn of losses; 2: even while the link is cut
+  std::int64_t reset_permille = 0;
 
   // Disks. A write takes disk_min_us plus up to disk_spread_us, and disk_stall_permille of the writes also stall.
   std::int64_t disk_min_us = 50;

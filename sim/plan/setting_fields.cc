@@ -189,6 +189,10 @@ const std::vector<SettingField>& SettingFields() {
       {"tells_losses",
        "1: senders learn of lost messages; 2: also immediately, while the link is cut.",
        &Settings::reports_losses, 0, 2},
+      {"reset_permille",
+       "Messages that arrive, although their sender learns of a broken connection. Only with "
+       "tells_losses.",
+       &Settings::reset_permille, 0, 1000},
       {"disk_min_us", "The minimum duration of a write.", &Settings::disk_min_us, 0, kHour},
       {"disk_spread_us", "A write takes up to this much longer.", &Settings::disk_spread_us, 0,
        kHour},

@@ -83,6 +83,9 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
   settings.stray_permille = net.Chance(1, 3) ? Pick(net, {5, 50, 200}) : 0;
 
   settings.reports_losses = net.Child(0).Between(0, 3) % 3;
+  if (Random resets = net.Child(30); resets.Chance(1, 3)) {
+    settings.reset_permille = Pick(resets, {5, 50});
+  }
   if (net.Chance(1, 2)) {
     settings.late_copy_permille = Pick(net, {5, 20, 100});
     settings.late_copy_us = timeout * Pick(net, {4, 10, 30});

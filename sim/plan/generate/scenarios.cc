@@ -281,6 +281,7 @@ void AddLongPartialPartitions(Random random, Draft& plan) {
   settings.in_order = 1;
   settings.tail_permille = settings.loss_permille = settings.late_copy_permille = 0;
   settings.duplicate_permille = settings.stray_permille = settings.disk_stall_permille = 0;
+  settings.reset_permille = 0;
   settings.mangle_permille = 0;
   if (random.Chance(1, 2)) {
     NarrowLinks(random.Child(0), plan);

@@ -121,7 +121,8 @@ class Contender {
   }
 
   // The client may rely on its lease for one TTL from the last renewal in the log, even if no partition follows.
-  void CheckExpiry(const net::LeaseKeeper& lease, Duration drift) const {
+  // Its clock does not drift.
+  void CheckExpiry(const net::LeaseKeeper& lease) const {
     const auto& leases = user_.store().leases();
     const auto found = leases.find({static_cast<std::uint64_t>(lease.id())});
     const std::optional<SimTime> renewed =
@@ -131,7 +132,7 @@ class Contender {
     }
     const Duration left = *renewed + lease.time_to_live() - user_.world.scheduler.now();
     const Duration excess = lease.expiry() - user_.process.Now() - left;
-    Require(user_, excess <= drift, kLockExclusion,
+    Require(user_, excess <= Duration(), kLockExclusion,
             absl::StrCat("it relies on its lease for ", excess.ns / 1000,
                          " us longer than its last renewal guarantees"));
   }
@@ -159,9 +160,7 @@ class Contender {
                                 " ms, but its key ", lock.key(), " is already deleted"),
                    {LastChangeOf(user_, lock.key())});
       }
-      if (clocks.LeasesHold()) {
-        CheckExpiry(lease, drift);
-      }
+      CheckExpiry(lease);
       if (user_.process.Now() >= end) {
         return;
       }
