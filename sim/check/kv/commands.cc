@@ -1,7 +1,7 @@
 // Checks the results, the permissions and the audit records of commands.
 
 #include <cstddef>
-#include <functional>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
@@ -75,8 +75,8 @@ class CommandChecker : public Checker {
     const auto* const transact = std::get_if<kv::Transact>(&command);
     return transact != nullptr && transact->session == SessionId() && kv::CanWrite(*transact);
   }
-  static std::size_t HashOf(const kv::Command& command) {
-    return std::hash<std::string>()(IdentityOf(command));
+  static std::uint64_t HashOf(const kv::Command& command) {
+    return kv::History::HashOf(IdentityOf(command));
   }
 
   // Without a session, only a client may repeat a write.
@@ -90,7 +90,7 @@ class CommandChecker : public Checker {
   }
 
   std::map<NodeId, std::map<RequestId, kv::Command>> commands_;  // by machine
-  std::map<std::size_t, std::size_t> arrivals_;                  // at any node, by HashOf()
+  std::map<std::uint64_t, std::size_t> arrivals_;                // at any node, by HashOf()
 };
 
 // After each change of users or roles, a node permits what the model does, for all keys that were ever granted. Few
