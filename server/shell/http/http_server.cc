@@ -508,7 +508,7 @@ void HttpServer::Loop() {
     MHD_UNSIGNED_LONG_LONG rest = 0;
     const int wait = MHD_get_timeout(daemon_, &rest) == MHD_YES
                          ? static_cast<int>(std::min<MHD_UNSIGNED_LONG_LONG>(
-                               rest, sending_.empty() ? 60'000 : 1'000))
+                               rest, sending_.empty() ? 60'000 : 100))
                          : -1;
     std::array<epoll_event, 64> events;
     const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
@@ -534,14 +534,15 @@ void HttpServer::UpdateSendTimeouts() {
   if (sending_.empty() || Clock::now() < next_timeout_update_) {
     return;
   }
-  next_timeout_update_ = Clock::now() + std::chrono::milliseconds(500);
+  next_timeout_update_ = Clock::now() + std::chrono::milliseconds(100);
   for (const auto& [id, request] : sending_) {
     const bool blocks_others = request->response->blocks_others();
     MHD_set_connection_option(request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
                               blocks_others ? kBlockingIdleSeconds : kApiIdleSeconds);
     // A slow reader must then return its memory, as a paused one must.
     if (blocks_others && IsMemoryOverdrawn(*limits_.memory) &&
-        Clock::now() > request->sending_since + std::chrono::seconds(kBlockingIdleSeconds)) {
+        Clock::now() > request->sending_since +
+                           std::chrono::seconds(kBlockingIdleSeconds / kOverdrawnSpeedup)) {
       shutdown(request->connection->descriptor, SHUT_RDWR);
     }
   }

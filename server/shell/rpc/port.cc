@@ -41,7 +41,8 @@ constexpr Duration kSilentReadTime = Milliseconds(100);
 
 // The input that a lingering connection may discard.
 constexpr std::size_t kLingerBytesMax = 1 << 20;
-// The poll interval while the port drains, or a SAN verification or an upload is pending.
+// The poll interval while the port drains, a SAN verification or an upload is pending, or the data may need
+// the memory of a list.
 constexpr Duration kPollTick = Milliseconds(20);
 // Anonymous connections get at least this much of each turn.
 constexpr Duration kAnonymousSliceMin = Milliseconds(1);
@@ -231,7 +232,8 @@ void Port::Loop() {
     ServeAnonymous();
     options_.after_turn();  // writing may have unblocked waiting calls
     StartUploadTurns();
-    const Duration rest = draining_ || uploads_.has_waiting() || !verifying_.empty()
+    const Duration rest = draining_ || uploads_.has_waiting() || !verifying_.empty() ||
+                                  options_.memory->IsBorrowing(MemoryAccount::kLargeResponses)
                               ? kPollTick
                               : std::max(next_tick_ - now_, Duration{0});
     const int wait = unread_.empty() && scheduled_.empty() && anonymous_turns_.empty() && MaySleep()
@@ -251,7 +253,8 @@ void Port::Loop() {
         Admit(*found->second);
       }
     }
-    if (now_ >= next_tick_) {
+    if (now_ >= next_tick_ || (now_ + tick_ >= next_tick_ + tick_ / kOverdrawnSpeedup &&
+                               IsMemoryOverdrawn(*options_.memory))) {
       next_tick_ = now_ + tick_;
       Tick();
     }

@@ -3,6 +3,8 @@
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_PORT_MEMORY_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_PORT_MEMORY_H_
 
+#include <cstdint>
+
 #include "core/memory/ledger.h"
 
 namespace lockstep::server {
@@ -24,6 +26,10 @@ inline bool HasMemoryForConnection(const MemoryLedger& ledger) {
 inline bool IsMemoryOverdrawn(const MemoryLedger& ledger) {
   return ledger.Excess() > ledger.bytes_max() / 8;
 }
+
+// Clients' timeouts then pass this much sooner, and their progress does not count: new keys can fill the rest of the
+// memory within seconds.
+inline constexpr std::int64_t kOverdrawnSpeedup = 10;
 
 inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;

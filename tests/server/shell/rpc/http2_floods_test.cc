@@ -245,6 +245,20 @@ TEST_F(Http2FloodTest, SlowReaderIsResetOnlyWhileMemoryIsOverdrawn) {
   EXPECT_EQ(is_awaited.use_count(), 1);
 }
 
+TEST_F(Http2FloodTest, ReadersHaveLittleTimeWhileMemoryIsOverdrawn) {
+  const auto is_awaited = std::make_shared<bool>(true);
+  dependencies_.methods[kEcho].open = OpenHolder(is_awaited);
+  dependencies_.is_memory_overdrawn = true;
+  client_.Call(kEcho, "");
+  ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
+  std::string frames;
+  connection_->TakeOutput(&frames, 10'000);
+  connection_->Tick(now_ + Milliseconds(500));
+  EXPECT_EQ(is_awaited.use_count(), 2);
+  connection_->Tick(now_ + Seconds(2));
+  EXPECT_EQ(is_awaited.use_count(), 1);
+}
+
 TEST_F(Http2FloodTest, UnreadStreamIsResetOnlyWhileItBlocksOthers) {
   const auto is_awaited = std::make_shared<bool>(false);
   dependencies_.methods[kEcho].open = OpenHolder(is_awaited);
