@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "core/kv/auth/audit.h"
 #include "core/kv/codec.h"
+#include "core/kv/command/requests.h"
 #include "sim/check/checker.h"
 #include "sim/trace/describe.h"
 
