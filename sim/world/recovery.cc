@@ -461,10 +461,8 @@ void World::CheckQuietAtRest() {
 
 // Without this check, nodes that wrongly consider their files corrupt could excuse the loss of the quorum.
 void World::CheckFilesAreKept() const {
-  const auto has_given_up = [this](const auto& node) {
-    // A node that was removed while it joined must refuse its files.
-    return (node->is_repairing() || node->has_lost_files()) &&
-           !judge_.committed_membership().IsRemoved(node->id());
+  const auto has_given_up = [](const auto& node) {
+    return node->is_repairing() || node->has_lost_files();
   };
   if (!MayLoseFiles(plan_) &&
       (probes_.Of(Probe::kNodeRepaired) != 0 || std::ranges::any_of(nodes_, has_given_up))) {

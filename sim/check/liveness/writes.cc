@@ -219,13 +219,9 @@ class KnownOutcomeChecker : public Checker {
 void Checkers::AddWriteCheckers() {
   AddToEach<WriteTimeoutChecker>();
   AddToEach<KnownOutcomeChecker>();
-  // In other plans, a follower may hold a write behind its checkpoint, while it confirms a permission, or until the
-  // client has read its earlier responses.
-  const bool may_lack_memory =
-      HasAction(context_.plan, ClientAction::kStalledClient) &&
-      context_.settings.large_reads_bytes_max < Settings().large_reads_bytes_max;
+  // In other plans, a follower may hold a write behind its checkpoint, or while it confirms a permission.
   if (context_.settings.backlog_bytes_max >= Settings().backlog_bytes_max &&
-      context_.settings.auth == 0 && !may_lack_memory) {
+      context_.settings.auth == 0) {
     AddToEach<LostWriteChecker>();
   }
   AddToEach<DeposedWriteChecker>();
