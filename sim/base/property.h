@@ -23,7 +23,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"state-machine-safety", "All nodes commit and apply the same entry at an index."},
   {"commit-rule", "Only a leader commits, by counting an entry of its own term that a majority has stored."},
   {"durable-before-send", "A vote or an acknowledgement is durable before it is sent."},
-  {"follower-progress", "A leader's match index and heartbeat round of a follower are true, count each acknowledgement, and ignore earlier terms. A follower that has lost entries is told, and so is a leader whose term has passed."},
+  {"follower-progress", "A leader's match index and heartbeat round of a follower are true, count each acknowledgement, and ignore earlier terms. A follower that has lost entries is notified, and so is a leader of an earlier term."},
   {"voting", "A vote goes only to an up-to-date log, and not while the voter hears a leader. It is refused for no other reason."},
   {"campaigning", "A voter campaigns after one election timeout without a leader or a vote, and within two. Only a campaign begins a term.", "election_timeout_us heartbeat_interval_us"},
   {"check-quorum", "A leader steps down after an election timeout without a quorum, and once its removal is committed."},

@@ -94,7 +94,7 @@ class CommandChecker : public Checker {
   std::map<std::uint64_t, std::size_t> arrivals_;                // at any node, by HashOf()
 };
 
-// After each change of users or roles, a node permits what the model does, for all keys that were ever granted. Few
+// After each change of users or roles, a node permits what the model does, for the first keys that were granted. Few
 // requests would meet a permission that a cache has kept too long.
 class PermissionChecker : public Checker {
  public:

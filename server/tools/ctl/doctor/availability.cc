@@ -285,7 +285,7 @@ class Availability {
           }
         }
       }
-      // Such a quorum is not lost, and a recovery would discard members that only lag.
+      // If a quorum is connected, a recovery would discard members that only lag.
       const bool is_catching_up =
           LeaderResponded() && CountVoters(view_, UnreachableMembers(view_)).fault_tolerance() >= 0;
       found_.push_back({&findings::kQuorumLost, 0, message,
