@@ -234,7 +234,7 @@ Salvage::Result Salvage::Finish() const {
         break;
       }
       result.dropped_rows.push_back(version->row_id());
-      result.dropped_digest += version->digest;
+      result.dropped_digest += version->digest();
       if (is_current) {
         result.losses.lost.emplace(key);
         result.losses.uncertain.erase(std::string(key));

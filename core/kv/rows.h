@@ -57,6 +57,15 @@ struct RowValue {
   friend bool operator==(const RowValue&, const RowValue&) = default;
 };
 
+// Consecutive tombstones of one revision, in a fraction of the memory of their rows (core/kv/format/tombstones.h).
+struct PackedTombstones {
+  RowId first;
+  std::uint32_t count = 0;
+  std::string keys = {};
+
+  friend bool operator==(const PackedTombstones&, const PackedTombstones&) = default;
+};
+
 // The changes since the previous checkpoint or delta. `summary` describes the state after them.
 struct Delta {
   Summary summary;
@@ -66,6 +75,8 @@ struct Delta {
   std::vector<Row> changed;            // by ID, ascending; each replaces a stored one
   std::vector<RowValue> values =
       {};  // by ID, ascending; those of rows that are not in `added` are ignored
+  // Further rows, which are added before the other changes are made. Only a replica with memory_bytes_max has any.
+  std::vector<PackedTombstones> tombstones = {};
 
   friend bool operator==(const Delta&, const Delta&) = default;
 };

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/base/buggify.h"
+#include "core/kv/format/tombstones.h"
 
 namespace lockstep {
 namespace {
@@ -56,8 +57,9 @@ std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short
   }
   CollectDelta(machine);
   last_id_ = last_id_.Next();
-  in_flight_ = InFlight{last_id_, machine.applied_index(), bytes_,
-                        machine.store().history().delta_id(), copied_bytes_};
+  in_flight_ = InFlight{last_id_,      machine.applied_index(),
+                        bytes_,        machine.store().history().delta_id(),
+                        copied_bytes_, row_bytes_};
   requested_ = false;
   Checkpoint checkpoint{.id = last_id_, .deltas = std::move(deltas_)};
   ResetCounters();
@@ -73,6 +75,9 @@ void Checkpoints::Keep(kv::Delta delta) {
       row_bytes_ += kItemBytes + row.content.size();
     }
   }
+  for (const kv::PackedTombstones& packed : delta.tombstones) {
+    row_bytes_ += sizeof(delta) + packed.keys.size();
+  }
   deltas_.push_back(std::move(delta));
 }
 
@@ -82,9 +87,13 @@ void Checkpoints::CollectDelta(kv::Machine& machine) {
   taken_bytes_ = bytes_;
 }
 
-void Checkpoints::TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max) {
+void Checkpoints::TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max, bool packs) {
   if (machine.store().history().untaken_rows() >= rows_max) {
-    Keep(machine.TakeKeyRows());
+    kv::Delta delta = machine.TakeKeyRows();
+    if (packs) {
+      kv::PackTombstones(delta);
+    }
+    Keep(std::move(delta));
   }
 }
 

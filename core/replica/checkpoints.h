@@ -35,6 +35,7 @@ class Checkpoints {
 
   // The memory of the rows collected for the next checkpoint. For small values, it far exceeds the size of their entries.
   std::uint64_t row_bytes() const { return row_bytes_; }
+  std::uint64_t row_bytes_in_flight() const { return in_flight_ ? in_flight_->row_bytes : 0; }
   bool is_in_flight() const { return in_flight_.has_value(); }
 
   void SetDiskSpace(const DiskSpace& space) {
@@ -47,8 +48,9 @@ class Checkpoints {
   // Returns a checkpoint of `machine` if one is due and can start. One is always due if disk space or memory `is_short`,
   // since nothing is freed until then. Otherwise collects changes in batches, to avoid one long pause later.
   std::optional<Checkpoint> Begin(kv::Machine& machine, bool is_short);
-  // Collects the changed key rows if there are at least `rows_max`, even in the middle of an entry.
-  void TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max);
+  // Collects the changed key rows if there are at least `rows_max`, even in the middle of an entry. `packs` allows
+  // kv::PackedTombstones.
+  void TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max, bool packs);
 
   // Records that a checkpoint is durable. Returns false if `id` is not in flight.
   bool Stored(CheckpointId id);
@@ -81,6 +83,7 @@ class Checkpoints {
     std::uint64_t bytes = 0;  // applied since the previous checkpoint
     std::uint64_t row = 0;    // stored_row() once this checkpoint is durable
     std::uint64_t copied_bytes = 0;
+    std::uint64_t row_bytes = 0;
   };
 
   void CollectDelta(kv::Machine& machine);

@@ -310,9 +310,7 @@ class Replica::Impl {
   Index last_started_index() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
   std::uint64_t IndexBytes() const {
-    constexpr std::uint64_t kLeaseBytes = 256;
-    return machine_.store().history().reserved_bytes() +
-           kLeaseBytes * machine_.store().leases().size();
+    return machine_.store().history().reserved_bytes() + machine_.store().leases().bytes();
   }
 
   // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
@@ -321,7 +319,7 @@ class Replica::Impl {
     if (history.compacted() != machine_.revision() || history.is_sweeping()) {
       return IndexBytes();
     }
-    const std::uint64_t tombstones = history.past_bytes() / sizeof(kv::Version);
+    const std::uint64_t tombstones = history.past_bytes() / kv::Version::kPutBytes;
     return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
   }
 

@@ -188,7 +188,7 @@ void Replica::Impl::ApplyCommitted() {
     }
   }
   machine_.ClearExpected();
-  checkpoints_.TakeKeyRows(machine_, config_.slice_units);
+  checkpoints_.TakeKeyRows(machine_, config_.slice_units, memory_.has_limit());
   proposed_.EraseUpTo(applied());
   replay_.Applied(machine_);  // has a restarted node regained the state that it served before?
 }

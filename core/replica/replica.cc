@@ -153,10 +153,10 @@ void Replica::Impl::CountMemory() {
 std::uint64_t Replica::Impl::BufferBytes() const {
   constexpr std::uint64_t kEntryBytes = 128;
   const raft::Log& log = node_.log();
-  // The backlog has its own copy of small values. The index has reserved the rows of a large delete.
+  // The backlog has its own copy of small values.
   return log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
          std::max(checkpoints_.backlog_bytes(), checkpoints_.copied_bytes()) +
-         std::min(checkpoints_.row_bytes(), config_.memory_bytes_max / 16);
+         checkpoints_.row_bytes() + checkpoints_.row_bytes_in_flight();
 }
 
 std::uint64_t Replica::Impl::CacheBytesMax() const {

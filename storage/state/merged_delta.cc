@@ -27,7 +27,7 @@ kv::Delta Join(std::vector<kv::Delta> deltas) {
   if (deltas.size() == 1) {
     return std::move(deltas.front());
   }
-  // A large delete adds millions of rows, so those that nothing else mentions are moved without further copies.
+  // Rows that nothing else mentions are moved without further copies.
   std::vector<std::uint64_t> mentioned;
   std::size_t added = 0;
   for (const kv::Delta& delta : deltas) {
@@ -57,6 +57,7 @@ kv::Delta Join(std::vector<kv::Delta> deltas) {
         joined.added.push_back(std::move(row));
       }
     }
+    std::ranges::move(deltas[i].tombstones, std::back_inserter(joined.tombstones));
     // Key rows are added in the order of their IDs.
     for (kv::RowValue& value : std::exchange(deltas[i].values, {})) {
       joined.values.push_back(std::move(value));

@@ -9,8 +9,8 @@
 
 namespace lockstep::storage {
 
-// Returns one delta with the effect of applying `deltas` in order. A row that is added and later removed is omitted.
-// REQUIRES: `deltas` is not empty.
+// Returns one delta with the effect of applying `deltas` in order. A row that is added and later removed is omitted,
+// unless it is packed. REQUIRES: `deltas` is not empty.
 kv::Delta Join(std::vector<kv::Delta> deltas);
 
 }  // namespace lockstep::storage

@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
 #include "core/base/compression.h"
+#include "core/kv/format/tombstones.h"
 #include "storage/sqlite/free_space.h"
 #include "storage/status.h"
 
@@ -43,19 +44,6 @@ std::vector<const kv::Row*> WrittenRows(const kv::Delta& delta) {
 
 }  // namespace
 
-void StateBlock::Add(const RowView& head) {
-  const std::size_t size = BytesInBlock(head);
-  CORE_ASSERT(size <= std::numeric_limits<std::int32_t>::max());
-  rows.push_back({.id = head.id, .bytes = static_cast<std::uint32_t>(size)});
-  bytes += rows.back().bytes;
-  bytes_in_use += rows.back().bytes;
-}
-
-void StateBlock::MarkDeleted(Row& row) {
-  row.is_deleted = true;
-  bytes_in_use -= row.bytes;
-}
-
 BlockWriter::BlockWriter(const Connection& connection, Side side, ValueFileSet* files)
     : connection_(&connection),
       side_(side),
@@ -88,8 +76,8 @@ absl::Status BlockWriter::Append(std::uint64_t id, std::string_view content) {
 }
 
 absl::Status BlockWriter::Append(const kv::SplitRow& row) {
-  if (!pending_.rows.empty() && (pending_.bytes + BytesInBlock(row.head) > kBlockBytes ||
-                                 !MayShareBlock(pending_.rows.front().id, row.head.id))) {
+  if (pending_.size() != 0 && (pending_.bytes + BytesInBlock(row.head) > kBlockBytes ||
+                               !MayShareBlock(pending_.last_id(), row.head.id))) {
     LOCKSTEP_RETURN_IF_ERROR(Flush());
   }
   AppendToIndex(row, &pending_index_);
@@ -99,10 +87,10 @@ absl::Status BlockWriter::Append(const kv::SplitRow& row) {
 }
 
 absl::Status BlockWriter::Flush() {
-  if (pending_.rows.empty()) {
+  if (pending_.size() == 0) {
     return absl::OkStatus();
   }
-  const std::uint64_t id = pending_.rows.front().id;
+  const std::uint64_t id = pending_.first_id();
   LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t values_checksum, WriteValues(id));
   insert_.BindAll(StoredBlockId(id), pending_index_, values_checksum,
                   ChecksumOfIndex(id, pending_index_, values_checksum));
@@ -156,12 +144,15 @@ void BlockWriter::CountInline(const StateBlock& block) {
 
 absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t compact_bytes_max) {
   changed_.clear();
-  for (const std::uint64_t id : delta.removed) {
-    LOCKSTEP_RETURN_IF_ERROR(Remove(id));
+  for (const kv::PackedTombstones& packed : delta.tombstones) {
+    kv::Delta unpacked;
+    unpacked.added = kv::UnpackTombstones(packed);
+    LOCKSTEP_RETURN_IF_ERROR(Insert(unpacked));
   }
-  for (const kv::Row& row : delta.changed) {
-    LOCKSTEP_RETURN_IF_ERROR(Remove(row.id));
-  }
+  LOCKSTEP_RETURN_IF_ERROR(Remove(delta.removed));
+  std::vector<std::uint64_t> replaced(delta.changed.size());
+  std::ranges::transform(delta.changed, replaced.begin(), &kv::Row::id);
+  LOCKSTEP_RETURN_IF_ERROR(Remove(replaced));
   LOCKSTEP_RETURN_IF_ERROR(Insert(delta));
   for (const std::uint64_t block : std::exchange(changed_, {})) {
     LOCKSTEP_RETURN_IF_ERROR(Compact(block, &compact_bytes_max));
@@ -272,22 +263,27 @@ absl::Status BlockWriter::Clear() {
   return absl::OkStatus();
 }
 
-absl::Status BlockWriter::Remove(std::uint64_t id) {
-  const BlockIterator next = blocks_.upper_bound(id);
-  if (next != blocks_.begin()) {
-    const BlockIterator it = std::prev(next);
-    StateBlock& block = it->second;
-    const auto row = std::ranges::partition_point(
-        block.rows, [id](const StateBlock::Row& each) { return each.id < id; });
-    if (row != block.rows.end() && row->id == id && !row->is_deleted) {
-      block.MarkDeleted(*row);
-      Release(block, row->bytes);
-      changed_.insert(it->first);
-      return absl::OkStatus();
+absl::Status BlockWriter::Remove(std::span<const std::uint64_t> ids) {
+  const auto missing = [&] {
+    return Damage(*connection_, absl::StrFormat("table %s: the row %d is missing",
+                                                Of(side_, "index@"), ids.front()));
+  };
+  while (!ids.empty()) {
+    const auto next = blocks_.upper_bound(ids.front());
+    if (next == blocks_.begin()) {
+      return missing();
     }
+    auto& [id, block] = *std::prev(next);
+    const std::uint32_t bytes = block.bytes_in_use;
+    const std::size_t count = block.MarkDeleted(ids);
+    if (count == 0) {
+      return missing();
+    }
+    Release(block, bytes - block.bytes_in_use);
+    changed_.insert(id);
+    ids = ids.subspan(count);
   }
-  return Damage(*connection_,
-                absl::StrFormat("table %s: the row %d is missing", Of(side_, "index@"), id));
+  return absl::OkStatus();
 }
 
 absl::Status BlockWriter::Insert(const kv::Delta& delta) {
@@ -296,10 +292,10 @@ absl::Status BlockWriter::Insert(const kv::Delta& delta) {
   for (auto row = rows.begin(); row != rows.end();) {
     const BlockIterator next = blocks_.upper_bound((*row)->id);
     const BlockIterator it = next == blocks_.begin() ? next : std::prev(next);
-    if (it != next && it->second.rows.back().id >= (*row)->id) {
+    if (it != next && it->second.last_id() >= (*row)->id) {
       std::deque<std::string> heads;
       std::vector<kv::SplitRow> within;
-      for (; row != rows.end() && (*row)->id <= it->second.rows.back().id; ++row) {
+      for (; row != rows.end() && (*row)->id <= it->second.last_id(); ++row) {
         within.push_back(kv::Split(**row, &values, &heads.emplace_back()));
       }
       LOCKSTEP_RETURN_IF_ERROR(Rewrite(it, next, within));
@@ -318,7 +314,7 @@ absl::Status BlockWriter::ReadBlock(BlockIterator it) {
   const absl::StatusOr<bool> found = cursor_.Next();
   cursor_.Stop();
   LOCKSTEP_RETURN_IF_ERROR(found.status());
-  if (!*found || cursor_.id() != it->first || cursor_.rows().size() != it->second.rows.size()) {
+  if (!*found || cursor_.id() != it->first || cursor_.rows().size() != it->second.size()) {
     return CorruptBlock(*connection_, side_, "index@", it->first, "missing");
   }
   return cursor_.ReadValues();
@@ -338,10 +334,11 @@ absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
       content.append(bytes);
       return std::string_view(content).substr(content.size() - bytes.size());
     };
-    for (std::size_t i = 0; i < block.rows.size(); ++i) {
-      if (!block.rows[i].is_deleted) {
+    StateBlock::Reader reader(block);
+    for (std::size_t i = 0; i < block.size(); ++i) {
+      if (const StateBlock::Row known = reader.Next(); !known.is_deleted) {
         kv::SplitRow& row = rows.emplace_back(cursor_.rows()[i]);
-        if (row.head.id != block.rows[i].id || BytesInBlock(row.head) != block.rows[i].bytes) {
+        if (row.head.id != known.id || BytesInBlock(row.head) != known.bytes) {
           return cursor_.Corrupt("index@", "other rows");
         }
         row.head.content = keep(row.head.content);
@@ -420,9 +417,10 @@ absl::Status BlockWriter::Compact(std::uint64_t block, std::uint64_t* budget) {
 }
 
 absl::Status BlockWriter::WriteDeletionBitmap(std::uint64_t block, const StateBlock& content) {
-  std::string bits((content.rows.size() + 7) / 8, '\0');
-  for (std::size_t i = 0; i < content.rows.size(); ++i) {
-    if (content.rows[i].is_deleted) {
+  std::string bits((content.size() + 7) / 8, '\0');
+  StateBlock::Reader reader(content);
+  for (std::size_t i = 0; i < content.size(); ++i) {
+    if (reader.Next().is_deleted) {
       bits[i / 8] = static_cast<char>(static_cast<unsigned char>(bits[i / 8]) | 1U << i % 8);
     }
   }

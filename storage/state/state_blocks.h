@@ -18,6 +18,7 @@
 #include <limits>
 #include <map>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,6 +28,7 @@
 #include "core/kv/rows.h"
 #include "storage/sqlite/sqlite.h"
 #include "storage/state/block_format.h"
+#include "storage/state/state_block.h"
 #include "storage/state/state_tables.h"
 #include "storage/state/value_file_set.h"
 
@@ -40,22 +42,6 @@ inline constexpr std::size_t kBlockBytes = 32 << 10;
 // INVARIANT 2.
 constexpr bool MayShareBlock(std::uint64_t a, std::uint64_t b) { return (a ^ b) >> 56 == 0; }
 
-// The writer's in-memory metadata for a block.
-struct StateBlock {
-  struct Row {
-    std::uint64_t id = 0;
-    std::uint32_t bytes = 0;
-    bool is_deleted = false;
-  };
-
-  void Add(const RowView& head);  // `head` is a row without its value
-  void MarkDeleted(Row& row);
-
-  std::vector<Row> rows;  // by ID, ascending
-  std::uint32_t bytes = 0;
-  std::uint32_t bytes_in_use = 0;
-  std::uint32_t file = 0;  // the number of its value file, if it has one
-};
 using StateBlockMap = std::map<std::uint64_t, StateBlock>;  // by the block's ID
 
 // Writes to one side, that is, one of the file's two sets of tables. Each method needs an open transaction. After an
@@ -106,7 +92,7 @@ class BlockWriter {
   using BlockIterator = StateBlockMap::iterator;
 
   absl::Status Append(const kv::SplitRow& row);
-  absl::Status Remove(std::uint64_t id);
+  absl::Status Remove(std::span<const std::uint64_t> ids);  // ascending
   absl::Status Insert(const kv::Delta& delta);
   // Writes the pending values, and returns the column values_checksum.
   absl::StatusOr<std::uint64_t> WriteValues(std::uint64_t block);

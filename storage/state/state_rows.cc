@@ -65,16 +65,12 @@ absl::StatusOr<bool> RowReader::NextBlock() {
     }
   }
   if (blocks_ != nullptr) {
-    StateBlock& block =
-        blocks_->insert_or_assign(blocks_->end(), cursor_.id(), StateBlock())->second;
+    StateBlock block;
     block.file = cursor_.file();
-    block.rows.reserve(rows.size());
     for (std::size_t i = 0; i < rows.size(); ++i) {
-      block.Add(rows[i].head);
-      if (cursor_.IsDeleted(i)) {
-        block.MarkDeleted(block.rows.back());
-      }
+      block.Add(rows[i].head, cursor_.IsDeleted(i));
     }
+    blocks_->insert_or_assign(blocks_->end(), cursor_.id(), block);  // a copy has no spare capacity
   }
   count_ = rows.size();
   return true;
@@ -138,9 +134,8 @@ absl::StatusOr<StoredMachine> ReadMachine(const Connection& connection, Side sid
     keys += has_ended ? 0 : 1;
     return has_ended ? nullptr : &reader.row();
   };
-  const std::uint64_t expected = count - std::min<std::uint64_t>(count, others.size());
   std::optional<kv::Machine> machine =
-      kv::Machine::FromRows(summary, membership, others, expected, next, contradiction);
+      kv::Machine::FromRows(summary, membership, others, next, contradiction);
   while (!machine.has_value() && next() != nullptr) {
     // Read the remaining rows: corruption in them would explain the contradiction.
   }

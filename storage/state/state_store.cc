@@ -695,6 +695,9 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cl
   }
   LOCKSTEP_RETURN_IF_ERROR(statements_->files.FinishFile());
   stored.rows = stored.rows + delta.added.size() - delta.removed.size();
+  for (const kv::PackedTombstones& packed : delta.tombstones) {
+    stored.rows += packed.count;
+  }
   return Commit(stored, &transaction);
 }
 

@@ -10,6 +10,8 @@
 #include <string>
 #include <string_view>
 
+#include "core/base/varint.h"
+
 namespace lockstep::kv {
 
 // `Out` must provide push_back() and append().
@@ -47,10 +49,7 @@ class CanonicalWriterTo {
   void Skip(std::size_t size) { out_.Skip(size); }
 
  private:
-  void Varint(std::uint64_t number) {
-    for (; number >= 0x80; number >>= 7) out_.push_back(static_cast<char>(number | 0x80));
-    out_.push_back(static_cast<char>(number));
-  }
+  void Varint(std::uint64_t number) { AppendVarint(number, out_); }
 
   Out& out_;
 };

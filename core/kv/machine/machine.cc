@@ -50,14 +50,13 @@ std::optional<Machine> Machine::FromImage(Image image, std::string* error) {
     return &view;
   };
   std::string ignored;
-  return FromRows(image.summary, std::move(image.membership), {others, image.rows.end()},
-                  static_cast<std::size_t>(others - image.rows.begin()), next,
+  return FromRows(image.summary, std::move(image.membership), {others, image.rows.end()}, next,
                   error == nullptr ? &ignored : error);
 }
 
 std::optional<Machine> Machine::FromRows(const Summary& summary, raft::MembershipAt membership,
-                                         std::span<const Row> others, std::size_t keys,
-                                         const NextRow& next, std::string* error) {
+                                         std::span<const Row> others, const NextRow& next,
+                                         std::string* error) {
   if (summary.applied_index == Index() && summary != Summary()) {
     *error = "the summary records changes before the first entry";
     return std::nullopt;
@@ -69,7 +68,7 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
 
   std::optional<Contents> contents = ReadOtherRows(others, error);
   if (!contents.has_value()) return std::nullopt;
-  std::optional<Store> store = Store::FromRows(summary, keys, next, *contents, error);
+  std::optional<Store> store = Store::FromRows(summary, next, *contents, error);
   if (!store.has_value()) return std::nullopt;
   std::optional<Sessions> sessions = Sessions::FromRows(summary, membership.membership.rules,
                                                         std::move(contents->sessions), error);

@@ -39,10 +39,10 @@ class Machine {
   // not have.
   static std::optional<Machine> FromImage(Image image, std::string* error = nullptr);
   // The same without an image, so that a large state is not in memory twice. `others` are the rows of
-  // no key (kKeyRowsEnd); `keys` is about how many rows of keys `next` gives.
+  // no key (kKeyRowsEnd); `next` gives the rows of keys.
   static std::optional<Machine> FromRows(const Summary& summary, raft::MembershipAt membership,
-                                         std::span<const Row> others, std::size_t keys,
-                                         const NextRow& next, std::string* error);
+                                         std::span<const Row> others, const NextRow& next,
+                                         std::string* error);
 
   // Replaces the defaults from now on. `segment_bytes`: see Versions::SetSegmentBytes().
   void Configure(const Bounds& bounds, std::size_t segment_bytes) {

@@ -13,15 +13,6 @@
 namespace lockstep::kv {
 namespace {
 
-// Returns true if the version creates or deletes its key.
-bool ChangesKeyCount(const Version& version) { return version.version() <= 1; }
-
-auto FirstChangeAfter(const std::deque<const Version*>& changes, Revision revision) {
-  return std::partition_point(changes.begin(), changes.end(), [revision](const Version* change) {
-    return change->revision() <= revision;
-  });
-}
-
 // Returns why `row` cannot follow `before`, or null if it can. `before` is null if the previous version is unknown.
 const char* ValidateKeyRow(const KeyRowView& row, const Version* before) {
   if (row.version == 0) {
@@ -103,7 +94,7 @@ History& History::operator=(History&& other) noexcept {
   sweep_ = other.sweep_;
   sweep_at_ = std::exchange(other.sweep_at_, nullptr);
   count_changes_ = std::exchange(other.count_changes_, {});
-  compacted_count_changes_ = other.compacted_count_changes_;
+  version_count_ = other.version_count_;
   last_change_ = other.last_change_;
   moves_ = other.moves_;
   appended_ = other.appended_;
@@ -125,6 +116,17 @@ History::~History() {
     at.Next();
     Key::Free(key);
   }
+}
+
+std::size_t History::bytes() const {
+  constexpr std::size_t kShortcutBytes = 2 * sizeof(Shortcut);  // their nodes may be half empty
+  // The storage has a record for each block of about 30 kB, or of one value.
+  constexpr std::size_t kBlockRecordBytes = 150;
+  const std::size_t blocks =
+      std::min<std::size_t>((live_bytes_ + past_bytes_) / 30'000, version_count_);
+  return versions_.bytes() + key_bytes_ + index_.bytes() + tree_.bytes() + count_changes_.bytes() +
+         kShortcutBytes * shortcuts_.size() + kRowRecordBytes * version_count_ +
+         kBlockRecordBytes * blocks;
 }
 
 // ---- Changes
@@ -171,7 +173,7 @@ void History::Delete(const HashedKey& at, const RowId& id) {
 
 Key* History::MakeKey(std::string_view bytes) {
   ++keys_created_;
-  key_bytes_ += kKeyOverheadBytes + bytes.size();
+  key_bytes_ += Key::AllocatedBytes(bytes.size());
   return Key::Make(bytes);
 }
 
@@ -188,29 +190,31 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
   };
   if (stored != nullptr && stored->value_bytes != 0) {
     cache_.AddAbsent(added, stored->value_bytes);
-    added->digest = stored->digest;
+    added->set_digest(stored->digest);
   } else if (is_compressed) {
     const CompressedValue value = CompressedValue::Of(row.value);
     cache_.Add(added, share(value.frame), value.size);
-    added->digest = DigestOf(row, value.hash);
-  } else {
+    added->set_digest(DigestOf(row, value.hash));
+  } else if (!added->is_delete()) {
     cache_.Add(added, share(row.value), row.value.size());
-    added->digest = DigestOf(row);
+    added->set_digest(DigestOf(row));
   }
-  digest_ += added->digest;
+  digest_ += added->digest();
+  ++version_count_;
   last_change_ = row.id.revision;
   appended_ += stored == nullptr ? 1 : 0;
   (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
   live_key_bytes_ += added->is_delete() ? 0 : key->key().size();
   if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
-  if (keeps_history_ && ChangesKeyCount(*added)) count_changes_.push_back(added);
+  if (keeps_history_ && row.id.revision > compacted_) count_changes_.Add(added);
   if (added->is_shortcut()) shortcuts_.insert({key->key(), row.id.revision, added->row_id()});
   return added;
 }
 
 void History::Erase(Version* version) {
   const std::uint64_t id = version->row_id();
-  digest_ -= version->digest;
+  digest_ -= version->digest();
+  --version_count_;
   if (id <= delta_id_) removed_.push_back(id);
   const bool is_past = version->newer != nullptr || version->is_delete();
   (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
@@ -226,7 +230,7 @@ void History::Erase(Version* version) {
 void History::EraseKey(Key* key) {
   tree_.Erase(key->key());
   index_.Erase(key);
-  key_bytes_ -= kKeyOverheadBytes + key->key().size();
+  key_bytes_ -= Key::AllocatedBytes(key->key().size());
   Key::Free(key);
 }
 
@@ -242,9 +246,7 @@ void History::Compact(Revision revision) {
   sweep_ = sweep_ == 0 ? NextSweepStart() : std::min(sweep_, NextSweepStart());
   sweep_at_ = nullptr;
   compacted_ = revision;
-  const auto kept = FirstChangeAfter(count_changes_, revision);
-  compacted_count_changes_ += static_cast<std::uint64_t>(kept - count_changes_.cbegin());
-  count_changes_.erase(count_changes_.cbegin(), kept);
+  count_changes_.EraseUpTo(revision);
 }
 
 // Versions are visited in ID order, so a visited version has at most one predecessor left. Changes at the compacted
@@ -268,7 +270,7 @@ std::size_t History::Sweep(std::size_t versions) {
   moves_ += versions_.Defragment(MovableBefore()) ? 1U : 0U;
   // A released segment was mostly empty.
   const std::size_t freed = bytes - std::min(bytes, versions_.bytes());
-  return versions_max - versions + freed / sizeof(Version) / 4;
+  return versions_max - versions + freed / Version::kPutBytes / 4;
 }
 
 std::uint64_t History::MovableBefore() const {
@@ -348,8 +350,9 @@ Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work
 
 Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
                                        Work& work) const {
-  const auto later = static_cast<std::uint64_t>(count_changes_.cend() -
-                                                FirstChangeAfter(count_changes_, revision));
+  // Changes that are made during a pause are not in `now`.
+  const std::uint64_t end = count_changes_.end();
+  const std::uint64_t later = end - count_changes_.FirstAfter(revision);
   std::uint64_t count = 0;
   if (later > now) {
     const auto add = [&count](const Version&) { return ++count > 0; };
@@ -358,12 +361,11 @@ Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, 
   }
   count = now;
   const bool is_unbounded = keys.end == kNoEnd;
-  // Changes that are made during a pause are not in `now`.
-  const std::uint64_t end = compacted_count_changes_ + count_changes_.size();
+  const Version* change = nullptr;
   for (std::uint64_t next = end - later; next < end; ++next) {
     co_await work.Pause();
     work.CountItem();
-    const Version* const change = count_changes_[next - compacted_count_changes_];
+    change = count_changes_.At(next, change);
     const std::string_view key = change->key->key();
     if (key < keys.key || (!is_unbounded && key >= keys.end)) continue;
     count += change->is_delete() ? 1 : -std::uint64_t{1};
@@ -412,8 +414,7 @@ const Version* History::Before(const Version& change) const {
 // ---- Rows
 
 std::optional<History> History::FromRows(Revision revision, const std::optional<HistoryRow>& kept,
-                                         std::size_t rows, const NextRow& next,
-                                         std::string* error) {
+                                         const NextRow& next, std::string* error) {
   History history;
   if (kept.has_value()) {
     history.keeps_history_ = true;
@@ -422,7 +423,6 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     history.erased_carry_ = kept->erased_carry;
     history.last_carry_ = kept->erased_carry;
   }
-  history.index_.Reserve(rows);
   std::vector<std::pair<Key*, bool>> keys;
   bool is_valid = true;
   std::uint64_t last_id = 0;
@@ -449,10 +449,6 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     *error = "the compacted revision is above the current revision";
     is_valid = false;
   }
-  while (!history.count_changes_.empty() &&
-         history.count_changes_.front()->revision() <= history.compacted_) {
-    history.count_changes_.pop_front();
-  }
 
   for (auto& [key, is_live] : keys) is_live = !key->newest->is_delete();
   // A merge sort needs fewer comparisons, and starts with keys that are adjacent in memory.
@@ -473,6 +469,7 @@ const char* History::Load(const KeyRowView& row, const RowView& stored, Revision
   if (const char* const why = ValidateKeyRow(row, found == nullptr ? nullptr : found->newest)) {
     return why;
   }
+  if (row.version == 0 && stored.value_bytes != 0) return "is a tombstone with a value";
   if (row.version == 0 && !keeps_history_) return "is a tombstone, but no history is kept";
 
   Key* const key = found == nullptr ? MakeKey(row.key) : const_cast<Key*>(found);
@@ -514,7 +511,7 @@ void History::TakeRows(Delta& delta) {
     delta.added.push_back(ToRow(version->view({})));
     if (version->value_size() > 0) {
       delta.values.push_back(
-          {version->row_id(), version->value_or_frame(), version->value_size(), version->digest});
+          {version->row_id(), version->value_or_frame(), version->value_size(), version->digest()});
     }
     delta_id_ = version->row_id();
   }

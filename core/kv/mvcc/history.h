@@ -14,7 +14,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <span>
 #include <string>
@@ -25,6 +24,7 @@
 #include "absl/container/btree_set.h"
 #include "core/bytes.h"
 #include "core/kv/format/tables.h"
+#include "core/kv/mvcc/count_changes.h"
 #include "core/kv/mvcc/key_index.h"
 #include "core/kv/mvcc/key_tree.h"
 #include "core/kv/mvcc/task.h"
@@ -44,10 +44,10 @@ class History {
   History& operator=(const History&) = delete;
   ~History();
 
-  // Loads the key rows that `next` yields in ID order. `kept` is the stored compaction state, if any, and `rows`
-  // estimates the row count. Returns nullopt and sets `error` if the rows are not a valid store at `revision`.
+  // Loads the key rows that `next` yields in ID order. `kept` is the stored compaction state, if any.
+  // Returns nullopt and sets `error` if the rows are not a valid store at `revision`.
   static std::optional<History> FromRows(Revision revision, const std::optional<HistoryRow>& kept,
-                                         std::size_t rows, const NextRow& next, std::string* error);
+                                         const NextRow& next, std::string* error);
 
   // Starts keeping history at `revision`, the store's current revision.
   void KeepHistory(Revision revision);
@@ -145,21 +145,14 @@ class History {
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
 
   std::size_t size() const { return tree_.live_count(); }  // keys that are not deleted
-  // The approximate memory of keys and versions, without values.
-  std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
-  // The memory of the storage's metadata for large values: a record for each block of about 30 kB, or of one value.
-  std::size_t block_bytes() const {
-    constexpr std::size_t kRecordBytes = 150;
-    return kRecordBytes * std::min<std::size_t>((live_bytes_ + past_bytes_) / 30'000,
-                                                versions_.bytes() / sizeof(Version));
-  }
-  // Both, plus a reserve for the larger of two events that a follower cannot refuse. Deleting all keys takes a
-  // tombstone for each, and its copy for the disk. Installing a snapshot takes a second index, which can also use the
-  // memory of the log and the cache.
-  std::size_t reserved_bytes() const {
-    constexpr std::size_t kDeleteBytes = 144;
-    const std::size_t held = bytes() + block_bytes();
-    return held + std::max(kDeleteBytes * size() + live_key_bytes_, held * 3 / 7);
+  std::size_t version_count() const { return version_count_; }
+  // The memory of keys and versions, and of the storage's records of them, without values.
+  std::size_t bytes() const;
+  // The same, plus what deleting all keys would add, since a delete is never refused.
+  std::size_t reserved_bytes() const { return bytes() + kDeleteBytes * size() + live_key_bytes_; }
+  // About the most that a put of a key with this length adds to reserved_bytes(), with a lease.
+  static std::size_t GrowthOfPut(std::size_t length) {
+    return 256 + Key::AllocatedBytes(length) + length;
   }
   // The cache is not replicated state, so readers may add loaded values to it.
   ValueCache& cache() const { return cache_; }
@@ -177,8 +170,6 @@ class History {
   // The memory of all keys, and the length of those that are not deleted.
   std::size_t key_bytes() const { return key_bytes_; }
   std::size_t live_key_bytes() const { return live_key_bytes_; }
-  // A Key, its allocation, and its slots in the two indexes.
-  static constexpr std::size_t kKeyOverheadBytes = 72;
 
   // CPU prefetch hints for a key that is about to change. Call them in this order: each reads the memory that the
   // previous one prefetched.
@@ -187,7 +178,7 @@ class History {
     if (Key* const* const key = index_.Guess(hash)) Prefetch(*key, sizeof(Key) + kKeyBytesFetched);
   }
   void PrefetchVersion(std::uint64_t hash) const {
-    if (Key* const* const key = index_.Guess(hash)) Prefetch((*key)->newest, sizeof(Version));
+    if (Key* const* const key = index_.Guess(hash)) Prefetch((*key)->newest, Version::kPutBytes);
   }
   // Prefetches all that gets of these keys will read, so that their cache misses overlap.
   void PrefetchGets(std::span<const std::uint64_t> hashes) const;
@@ -195,6 +186,10 @@ class History {
 
  private:
   static constexpr std::size_t kKeyBytesFetched = 32;
+  // The storage's record of a row: three bytes for the step to the next revision, and two for the size.
+  static constexpr std::size_t kRowRecordBytes = 5;
+  // A tombstone, its record, and the length of its name in PackedTombstones.
+  static constexpr std::size_t kDeleteBytes = sizeof(Version) + kRowRecordBytes + 2;
 
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }
@@ -233,6 +228,7 @@ class History {
 
   Versions versions_;
   mutable ValueCache cache_;
+  std::size_t version_count_ = 0;
   std::size_t key_bytes_ = 0;
   std::size_t keys_created_ = 0;
   KeyIndex<Key*, Hash> index_;
@@ -243,9 +239,7 @@ class History {
   Revision compacted_;
   std::uint64_t sweep_ = 0;      // the row ID at which Sweep() resumes; 0 if it is done
   Version* sweep_at_ = nullptr;  // the version at sweep_, if it was looked up
-  // The key creations and deletions after compacted_, in order. CountPast() undoes them.
-  std::deque<const Version*> count_changes_;
-  std::uint64_t compacted_count_changes_ = 0;  // elements removed from the front
+  CountChanges count_changes_;   // after compacted_
   Revision last_change_;
   std::uint64_t moves_ = 0;
   std::uint64_t live_bytes_ = 0;

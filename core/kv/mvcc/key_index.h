@@ -1,8 +1,8 @@
 // A hash table from keys to rows (any objects that have a key), which avoids the cache miss per level of a tree lookup.
 //
-// It grows by one bucket at a time (linear hashing, Litwin 1980), so that no put takes long. Full buckets overflow into
-// an ordered map, so that chosen collisions cannot make it slow. It has no iterator, so the hash order affects no
-// result.
+// It grows and shrinks by one bucket at a time (linear hashing, Litwin 1980), so that no put takes long. Full buckets
+// overflow into an ordered map, so that chosen collisions cannot make it slow. It has no iterator, so the hash order
+// affects no result.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_KEY_INDEX_H_
 #define LOCKSTEP_CORE_KV_MVCC_KEY_INDEX_H_
@@ -58,26 +58,23 @@ class KeyIndex {
     return nullptr;
   }
 
-  // Allocates buckets for `rows` rows, which avoids rehashing when they are inserted.
-  void Reserve(std::size_t rows) {
-    while (buckets_ * kRowsAverage < rows) Grow();
+  // The memory of the table, without its rows.
+  std::size_t bytes() const {
+    constexpr std::size_t kMapNodeBytes = 64;
+    return buckets_ * sizeof(Bucket) + overflow_.size() * kMapNodeBytes;
   }
 
   // REQUIRES: there is no row with this key.
   void Insert(RowPtr row) {
     if (size_ >= buckets_ * kRowsAverage) Grow();
     size_ += 1;
-    const std::uint64_t hash = Hash()(row->key());
-    Bucket& bucket = At(BucketOf(hash));
-    if (!bucket.Add(hash, row)) {
-      overflow_.emplace(OverflowKey(Reversed(hash), row->key()), row);
-      bucket.has_overflow = true;
-    }
+    Place(row);
   }
 
   // REQUIRES: the row is in the index.
   void Erase(RowPtr row) {
     size_ -= 1;
+    if (size_ < (buckets_ - 1) * kRowsAverageMin) Shrink();
     const std::uint64_t hash = Hash()(row->key());
     Bucket& bucket = At(BucketOf(hash));
     for (std::size_t i = 0; i < bucket.size; ++i) {
@@ -113,7 +110,8 @@ class KeyIndex {
     std::array<RowPtr, kRowsMax> rows{};
   };
   // Buckets that are not split yet hold up to twice the average.
-  static constexpr std::size_t kRowsAverage = 2;
+  static constexpr std::size_t kRowsAverage = 3;
+  static constexpr std::size_t kRowsAverageMin = 2;
   static constexpr std::size_t kChunk = 64;
   using Chunk = std::array<Bucket, kChunk>;
   // The bit-reversed hash, and the key. A bucket's rows share the low bits of their hashes, so they sort together.
@@ -138,6 +136,24 @@ class KeyIndex {
     const std::uint64_t mask = std::bit_ceil(buckets_) - 1;
     const std::uint64_t number = hash & mask;
     return number < buckets_ ? number : number & mask >> 1;
+  }
+
+  void Place(RowPtr row) {
+    const std::uint64_t hash = Hash()(row->key());
+    Bucket& bucket = At(BucketOf(hash));
+    if (!bucket.Add(hash, row)) {
+      overflow_.emplace(OverflowKey(Reversed(hash), row->key()), row);
+      bucket.has_overflow = true;
+    }
+  }
+
+  // Merges the last bucket into the one from which it was split. REQUIRES: there are at least two.
+  void Shrink() {
+    buckets_ -= 1;
+    const Bucket last = std::exchange(At(buckets_), {});
+    if (buckets_ % kChunk == 0) chunks_.pop_back();
+    for (std::size_t i = 0; i < last.size; ++i) Place(last.rows[i]);
+    if (last.has_overflow) DrainOverflow(buckets_ - std::bit_floor(buckets_));
   }
 
   // Adds a bucket by splitting an existing one.

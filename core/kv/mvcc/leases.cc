@@ -103,9 +103,13 @@ void Leases::Erase(LeaseId lease) {
   leases_.erase(found);
 }
 
-void Leases::Attach(LeaseId lease, std::string_view key) { leases_.at(lease).keys.insert(key); }
+void Leases::Attach(LeaseId lease, std::string_view key) {
+  key_count_ += leases_.at(lease).keys.insert(key).second ? 1U : 0U;
+}
 
-void Leases::Detach(LeaseId lease, std::string_view key) { leases_.at(lease).keys.erase(key); }
+void Leases::Detach(LeaseId lease, std::string_view key) {
+  key_count_ -= leases_.at(lease).keys.erase(key);
+}
 
 const Leases::Keys& Leases::KeysOf(LeaseId lease) const { return leases_.at(lease).keys; }
 

@@ -76,6 +76,11 @@ class Leases {
   void TakeDelta(Index last, Delta& delta);
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
   std::size_t size() const { return leases_.size(); }
+  std::size_t key_count() const { return key_count_; }
+  // The memory of the leases, and of their lists of keys.
+  std::size_t bytes() const { return kLeaseBytes * size() + kAttachedKeyBytes * key_count_; }
+  static constexpr std::size_t kLeaseBytes = 256;
+  static constexpr std::size_t kAttachedKeyBytes = 48;
 
  private:
   struct Lease {
@@ -108,6 +113,7 @@ class Leases {
   std::map<LeaseId, Lease> leases_;
   KeyIndex<Lease*, Hash> index_;      // finds a lease faster, for keep-alives
   absl::btree_set<Expiry> expiries_;  // one for each lease
+  std::size_t key_count_ = 0;
   std::uint64_t digest_ = 0;
   Index delta_number_;            // leases up to this number are stored by earlier deltas
   std::vector<LeaseId> changed_;  // includes new leases; some may be erased since

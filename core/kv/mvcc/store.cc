@@ -81,14 +81,13 @@ Store::Changes Store::BeginChanges() const {
           .splits = rules_ < raft::kRulesWithLargeRevisions};
 }
 
-std::optional<Store> Store::FromRows(const Summary& summary, std::size_t keys, const NextRow& next,
+std::optional<Store> Store::FromRows(const Summary& summary, const NextRow& next,
                                      const Contents& others, std::string* error) {
   if (summary.revision < Revision{1}) {
     *error = "the revision is 0";
     return std::nullopt;
   }
-  std::optional<History> history =
-      History::FromRows(summary.revision, others.history, keys, next, error);
+  std::optional<History> history = History::FromRows(summary.revision, others.history, next, error);
   if (!history.has_value()) return std::nullopt;
   std::optional<Leases> leases = Leases::FromRows(summary, others.leases, error);
   if (!leases.has_value()) return std::nullopt;

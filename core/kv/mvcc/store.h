@@ -37,11 +37,10 @@ class Store {
   // No keys, revision 1.
   Store() = default;
 
-  // Resumes from the rows of a state with this summary: those of all keys, about `keys` of them, and what
+  // Resumes from the rows of a state with this summary: those of all keys, and what
   // the others hold. Nullopt, with `error` saying why, if they cannot be that.
-  static std::optional<Store> FromRows(const Summary& summary, std::size_t keys,
-                                       const NextRow& next, const Contents& others,
-                                       std::string* error);
+  static std::optional<Store> FromRows(const Summary& summary, const NextRow& next,
+                                       const Contents& others, std::string* error);
 
   // From now on all revisions can be read, until they are compacted (history.h).
   void KeepHistory() { history_.KeepHistory(revision_); }

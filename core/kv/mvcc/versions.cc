@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cstring>
 #include <iterator>
 #include <new>
 
 #include "core/assert.h"
 #include "core/base/compression.h"
+#include "core/kv/format/digest.h"
 
 namespace lockstep::kv {
 namespace {
@@ -33,13 +35,22 @@ void Key::Free(Key* key) {
   ::operator delete(key);
 }
 
+std::size_t Key::AllocatedBytes(std::size_t length) {
+  const std::size_t bytes = sizeof(Key) + length;
+  const std::size_t step = std::max<std::size_t>(16, std::bit_floor(bytes) / 4);
+  return (bytes + step - 1) & ~(step - 1);
+}
+
+std::uint64_t Version::digest() const { return is_delete() ? DigestOf(view({})) : put().digest; }
+
 LeaseId Version::lease() const {
   LeaseId lease;
-  if (has_lease_ != 0) std::memcpy(&lease.value, this + 1, sizeof(lease.value));
+  if (has_lease_ != 0) std::memcpy(&lease.value, &put() + 1, sizeof(lease.value));
   return lease;
 }
 
 std::uint32_t Version::carry() const {
+  if (is_delete()) return static_cast<std::uint32_t>(create_revision_);
   std::uint32_t stored = 0;
   std::memcpy(&stored, reinterpret_cast<const char*>(this) + slot_bytes() - kWord, sizeof(stored));
   return stored;
@@ -149,7 +160,7 @@ Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
   CORE_ASSERT(ordered_.last == nullptr || row_id > ordered_.last->last_id);
   Version header;
   header.row_id_ = row_id;
-  header.create_revision_ = create_revision.value;
+  header.create_revision_ = version == 0 ? carry : create_revision.value;
   header.version_ = version;
   header.has_lease_ = lease == LeaseId() ? 0 : 1;
   header.has_carry_ = carry == 0 ? 0 : 1;
@@ -168,9 +179,10 @@ Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
 
   header.offset_ = to->offset_;
   new (to) Version(header);
+  if (!to->is_delete()) new (to + 1) Version::PutFields();
   if (lease != LeaseId())
-    std::memcpy(static_cast<void*>(to + 1), &lease.value, sizeof(lease.value));
-  if (carry != 0) {
+    std::memcpy(static_cast<void*>(&to->put() + 1), &lease.value, sizeof(lease.value));
+  if (carry != 0 && !to->is_delete()) {
     std::memcpy(reinterpret_cast<char*>(to) + to->slot_bytes() - kWord, &carry, sizeof(carry));
   }
   to->key = key;
@@ -295,7 +307,7 @@ void Versions::Move(Version* from) {
   const std::uint64_t offset = to->offset_;
   new (to) Version(*from);
   to->offset_ = offset & 0x7fff;
-  std::memcpy(static_cast<void*>(to + 1), from + 1, from->extra_bytes());
+  std::memcpy(static_cast<void*>(to + 1), from + 1, from->slot_bytes() - sizeof(Version));
   if (CachedValue* const cached = to->cached()) cached->owner = to;
   (to->newer == nullptr ? to->key->newest : to->newer->older) = to;
   if (to->older != nullptr) to->older->newer = to;

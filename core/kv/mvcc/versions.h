@@ -33,6 +33,8 @@ class Key {
  public:
   static Key* Make(std::string_view bytes);
   static void Free(Key* key);
+  // The memory of a key with a name of `length` bytes, as jemalloc rounds it up.
+  static std::size_t AllocatedBytes(std::size_t length);
 
   std::string_view key() const { return {reinterpret_cast<const char*>(this + 1), size_}; }
 
@@ -49,21 +51,29 @@ class Version {
  public:
   Version* older = nullptr;  // of the same key; null if there is none, or it is erased
   Version* newer = nullptr;
-  Key* key = nullptr;        // null once it is erased
-  std::uint64_t digest = 0;  // the row's digest, set by History
+  Key* key = nullptr;  // null once it is erased
+
+  // The size of a put without a lease. A tombstone takes only sizeof(Version).
+  static constexpr std::size_t kPutBytes = 64;
 
   std::uint64_t row_id() const { return row_id_; }
   RowId id() const { return KeyRowIdOf(row_id_, has_carry_ != 0 ? carry() : 0); }
   Revision revision() const { return id().revision; }
-  Revision create_revision() const { return {create_revision_}; }
+  Revision create_revision() const { return {is_delete() ? 0 : create_revision_}; }
   // The number of puts since the key was created; 0 for a tombstone.
   std::uint64_t version() const { return version_; }
   bool is_delete() const { return version_ == 0; }
   bool is_shortcut() const { return ordinal_ == kVersionsPerShortcut - 1; }
   LeaseId lease() const;
-  std::size_t value_size() const { return cached() != nullptr ? cached()->size : value_ >> 1; }
+  // The digest of its row. A tombstone computes it each time.
+  std::uint64_t digest() const;
+  // REQUIRES: !is_delete().
+  void set_digest(std::uint64_t digest) { put().digest = digest; }
+  std::size_t value_size() const {
+    return cached() != nullptr ? cached()->size : tagged_value() >> 1;
+  }
   // Returns true if the value is in memory. An empty value always is.
-  bool has_value() const { return (value_ & 1U) == 0; }
+  bool has_value() const { return (tagged_value() & 1U) == 0; }
   // Returns true if the value is in memory only as a Zstandard frame.
   bool is_compressed() const {
     return cached() != nullptr && cached()->value.size() < cached()->size;
@@ -78,38 +88,48 @@ class Version {
   Bytes value_or_frame() const;
   KeyValue ToKeyValue(bool with_value = true) const;
   // The size that counts towards the quota, without the key.
-  std::size_t bytes() const { return slot_bytes() + value_size(); }
+  std::size_t bytes() const { return kPutBytes + extra_bytes() + value_size(); }
 
  private:
   friend class Versions;
   friend class ValueCache;
   Version() = default;
 
+  // These follow a put in memory, and then a word for its lease and one for its carry, if it has them.
+  struct PutFields {
+    // A CachedValue*, null for an empty value; or, with the lowest bit set, twice the size of an absent one.
+    std::uintptr_t value = 0;
+    std::uint64_t digest = 0;
+  };
+  PutFields& put() { return *reinterpret_cast<PutFields*>(this + 1); }
+  const PutFields& put() const { return *reinterpret_cast<const PutFields*>(this + 1); }
+  std::uintptr_t tagged_value() const { return is_delete() ? 0 : put().value; }
+
   CachedValue* cached() const {
     // NOLINTNEXTLINE(performance-no-int-to-ptr): a tagged pointer
-    return has_value() ? reinterpret_cast<CachedValue*>(value_) : nullptr;
+    return has_value() ? reinterpret_cast<CachedValue*>(tagged_value()) : nullptr;
   }
-  void SetCached(CachedValue* cached) { value_ = reinterpret_cast<std::uintptr_t>(cached); }
-  void SetAbsent(std::size_t size) { value_ = size << 1 | 1U; }
+  void SetCached(CachedValue* cached) { put().value = reinterpret_cast<std::uintptr_t>(cached); }
+  void SetAbsent(std::size_t size) { put().value = size << 1 | 1U; }
 
-  // A version is followed by a word for its lease and one for its carry, if it has them.
   std::size_t extra_bytes() const {
     return (has_lease_ != 0 ? 8U : 0U) + (has_carry_ != 0 ? 8U : 0U);
   }
   std::uint32_t carry() const;  // REQUIRES: has_carry_
-  std::size_t slot_bytes() const { return sizeof(Version) + extra_bytes(); }  // in its segment
+  // Its size in its segment.
+  std::size_t slot_bytes() const {
+    return is_delete() ? sizeof(Version) : kPutBytes + extra_bytes();
+  }
 
-  // A CachedValue*, null for an empty value; or, with the lowest bit set, twice the size of an absent one.
-  std::uintptr_t value_ = 0;
   std::uint64_t row_id_ = 0;
-  std::uint64_t create_revision_ : 47 = 0;
-  std::uint64_t offset_ : 15 = 0;  // from the start of the segment, in 8-byte words
+  std::uint64_t create_revision_ : 47 = 0;  // a tombstone keeps its carry here
+  std::uint64_t offset_ : 15 = 0;           // from the start of the segment, in 8-byte words
   std::uint64_t has_lease_ : 1 = 0;
   std::uint64_t version_ : 48 = 0;
   std::uint64_t has_carry_ : 1 = 0;
   std::uint64_t ordinal_ : 8 = 0;  // among the key's versions, modulo kVersionsPerShortcut
 };
-static_assert(sizeof(Version) == 64);
+static_assert(sizeof(Version) + 16 == Version::kPutBytes);
 
 class Versions {
  public:

@@ -3,13 +3,14 @@
 import asyncio
 import shutil
 import time
+from functools import partial
 from pathlib import Path
 from typing import Awaitable, Callable, NamedTuple
 
 from harness import Cluster
 
 from . import loads, replication
-from .data import DELETED, EVENTS, LISTED, MANY, REFILLED, ZEROS, Keys
+from .data import DELETED, EVENTS, LEASED, LISTED, LONG, MANY, REFILLED, ZEROS, Keys
 from .trial import SMALL_KEY, Trial, start_members
 
 RECOVERY_TIMEOUT_S = 20
@@ -86,10 +87,19 @@ CASES = {
                            replication.refill_with_restart, loads.put_again, members=3),
     'keys': Case('keys of 8 bytes with values of 16, until they are refused; then a delete of all',
                  replication.fill_index, replication.fill_again),
-    'slow-reader': Case('keys, while a client slowly reads a descending list of 110 MB',
-                        replication.fill_beside_slow_reader, replication.fill_again, (LISTED,)),
+    'burst': Case('keys, from 200 clients whose transactions have 2,000 puts each',
+                  replication.fill_in_burst, replication.fill_again),
+    'slow-reader': Case('burst, while clients of two members slowly read descending lists of 110 MB',
+                        replication.fill_beside_slow_readers, replication.fill_again, (LISTED,), members=3),
     'snapshot': Case('a snapshot for a follower whose index is full', replication.snapshot_on_full_index,
                      replication.fill_again, members=3, flags=replication.SHORT_LOG),
+    'snapshot-leased': Case('snapshot, with keys that have a lease',
+                            partial(replication.snapshot_on_full_index, keys=LEASED),
+                            replication.fill_again, members=3, flags=replication.SHORT_LOG),
+    'snapshot-long-keys': Case('snapshot, with keys of 1 kB', partial(replication.snapshot_on_full_index, keys=LONG),
+                               replication.fill_again, members=3, flags=replication.SHORT_LOG),
+    'snapshot-history': Case('snapshot, with a million versions of 2,000 keys', replication.snapshot_on_long_history,
+                             replication.fill_again, members=3, flags=replication.SHORT_LOG),
     'catch-up': Case('a snapshot of four times the limit beside 5 MB/s of writes, which must need one transfer',
                      replication.catch_up, loads.put_again, members=3, flags=replication.SHORT_LOG),
     'reboot': Case('a follower that misses 40 MB of writes, which must need no snapshot',

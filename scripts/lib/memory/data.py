@@ -17,7 +17,7 @@ class Request(NamedTuple):
 
 
 def etcd(method: str, **fields: Any) -> Request:
-    service = 'Watch' if method == 'Watch' else 'KV'
+    service = {'Watch': 'Watch', 'LeaseGrant': 'Lease'}.get(method, 'KV')
     content = getattr(ETCD, method + 'Request')(**fields).SerializeToString()
     return Request(f'/etcdserverpb.{service}/{method}', http2.message(content))
 
@@ -29,16 +29,18 @@ def native(method: str, **fields: Any) -> Request:
 
 @dataclass(frozen=True)
 class Keys:
-    """Numbered keys of eight bytes. `count` is their number at a limit of 256 MiB."""
+    """Numbered keys of eight bytes, plus `padding`. `count` is their number at a limit of 256 MiB."""
 
     letter: bytes
     count: int
     value_bytes: int
     is_compressible: bool = False
     puts_max: int = 128  # in one transaction
+    padding: int = 0
+    lease: int = 0
 
     def key(self, number: int) -> bytes:
-        return b'%b%07d' % (self.letter, number)
+        return b'%b%07d' % (self.letter, number) + bytes(self.padding)
 
     def value(self, number: int) -> bytes:
         if self.is_compressible:
@@ -55,7 +57,7 @@ class Keys:
     def batches(self, count: int) -> Iterator[Request]:
         """Yields transactions of up to 1 MB that put the first `count` keys."""
         # All operations have the same lengths, so their tags and lengths are encoded only once.
-        value = http2.field(2, self.value(0))
+        value = ETCD.PutRequest(lease=self.lease).SerializeToString() + http2.field(2, self.value(0))
         operation = http2.field(2, http2.field(2, http2.field(1, self.key(0)) + value))
         before_key, _, before_value = operation[:-self.value_bytes].partition(self.key(0))
         step = min(self.puts_max, MB // self.value_bytes)
@@ -76,6 +78,9 @@ WATCHED = Keys(b'g', 400, 10 * KB)
 BULK = Keys(b'h', 100, 10 * KB)
 SESSION = Keys(b'i', 16, MB)
 TINY = Keys(b'j', 2_000_000, 16)
+BURST = Keys(TINY.letter, TINY.count, 1, puts_max=2000)
+LEASED = Keys(TINY.letter, TINY.count, 16, lease=1)
+LONG = Keys(TINY.letter, TINY.count, 16, padding=1010)  # the allocator rounds this size up by a quarter
 HUGE = Keys(b'k', 10_738, 100 * KB)  # four times the limit
 STEADY = Keys(b'l', 100, 100 * KB)
 QUEUED = Keys(b'm', 1, 40 * KB)

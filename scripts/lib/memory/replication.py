@@ -1,13 +1,15 @@
 """Loads that fill the index or restart members."""
 
 import asyncio
+import contextlib
 import time
+from typing import AsyncIterator
 
 from harness import Member
 from harness.rpc import ETCD
 
 from . import loads
-from .data import HUGE, KB, LISTED, MB, NOISE, STEADY, TINY, etcd
+from .data import BURST, HUGE, KB, LISTED, MB, NOISE, STEADY, TINY, Keys, etcd
 from .trial import Trial, metric, start_members
 
 WRITTEN_BYTES_PER_SECOND = 5 * MB
@@ -76,16 +78,29 @@ async def refill_with_restart(trial: Trial) -> None:
     await asyncio.gather(loads.refill(trial, rounds=3), start_follower(trial))
 
 
-async def fill_index(trial: Trial) -> None:
-    trial.expect(not await trial.fill(TINY), 'the index did not fill')
+async def fill_index(trial: Trial, keys: Keys = TINY) -> None:
+    if keys.lease:
+        assert await trial.call(etcd('LeaseGrant', ID=keys.lease, TTL=3600)), 'the lease was refused'
+    trial.expect(not await trial.fill(keys), 'the index did not fill')
+    await note_keys(trial)
+
+
+async def note_keys(trial: Trial) -> None:
     call = await trial.start(etcd('Range', count_only=True, **TINY.span(0, trial.scaled(TINY.count))))
     assert await trial.finish(call), f'counting the keys failed: {call.status} {call.details}'
     trial.notes.append(f'{ETCD.RangeResponse.FromString(call.tail).count} keys')
 
 
-async def fill_beside_slow_reader(trial: Trial) -> None:
+async def fill_in_burst(trial: Trial) -> None:
+    await trial.send(list(BURST.batches(trial.scaled(BURST.count))), concurrency=trial.scaled(200))
+    await note_keys(trial)
+
+
+@contextlib.asynccontextmanager
+async def slow_reader(trial: Trial, member: Member) -> AsyncIterator[None]:
     """A list takes the memory that the index does not use yet, and its client reads 100 kB a second."""
-    call = await trial.start(loads.descending(LISTED, trial.scaled(1100)))
+    request = etcd('Range', sort_order='DESCEND', serializable=True, **LISTED.span(0, trial.scaled(1100)))
+    call = (await trial.connect(member)).start(*request)
 
     async def read() -> None:
         while not call.status:
@@ -93,10 +108,16 @@ async def fill_beside_slow_reader(trial: Trial) -> None:
             await asyncio.sleep(0.25)
     reader = asyncio.create_task(read())
     await trial.wait(lambda: call.received_bytes or call.status)
-    await fill_index(trial)
-    await trial.call(etcd('DeleteRange', **TINY.span(0, trial.scaled(TINY.count))))
+    trial.expect(not call.status, f'the list was refused: {call.details}')
+    yield
     await trial.finish(call)
     await reader
+
+
+async def fill_beside_slow_readers(trial: Trial) -> None:
+    async with slow_reader(trial, trial.leader), slow_reader(trial, trial.follower):
+        await fill_in_burst(trial)
+        await trial.call(etcd('DeleteRange', **TINY.span(0, trial.scaled(TINY.count))))
 
 
 async def fill_again(trial: Trial) -> bool:
@@ -105,8 +126,20 @@ async def fill_again(trial: Trial) -> bool:
     return await trial.call(delete) and await trial.send(TINY.batches(1000))
 
 
-async def snapshot_on_full_index(trial: Trial) -> None:
-    await fill_index(trial)
+async def snapshot_on_full_index(trial: Trial, keys: Keys = TINY) -> None:
+    await fill_index(trial, keys)
+    await replace_index(trial)
+
+
+async def snapshot_on_long_history(trial: Trial) -> None:
+    """Overwrites few keys until the history is about to be compacted."""
+    batches = 10 * list(BURST.batches(BURST.puts_max))
+    while metric(trial.leader, 'lockstep_index_bytes') < 0.42 * trial.limit:
+        assert await trial.send(batches), 'the versions were refused'
+    await replace_index(trial)
+
+
+async def replace_index(trial: Trial) -> None:
     target = applied_index(trial.leader)
     assert await trial.wait(lambda: applied_index(trial.follower) >= target), 'the follower lacks keys'
     await outrun_follower(trial)

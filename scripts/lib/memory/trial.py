@@ -118,9 +118,9 @@ class Trial:
             self.expect(member.is_running(), f'{member} exited')
             member.kill()
 
-    async def connect(self) -> Connection:
+    async def connect(self, member: Member | None = None) -> Connection:
         loop = asyncio.get_running_loop()
-        _, connection = await loop.create_connection(Connection, '127.0.0.1', self.leader.client_port)
+        _, connection = await loop.create_connection(Connection, '127.0.0.1', (member or self.leader).client_port)
         self._connections.append(connection)
         return connection
 

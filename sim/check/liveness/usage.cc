@@ -94,10 +94,12 @@ class CounterChecker : public Checker {
     std::uint64_t live_bytes = 0;
     std::uint64_t past_bytes = 0;
     std::uint64_t absent = 0;
+    std::uint64_t leased = 0;
     std::uint64_t key_bytes = 0;
     std::uint64_t live_key_bytes = 0;
     for (const auto& [name, key] : keys) {
-      key_bytes += kv::History::kKeyOverheadBytes + name.size();
+      key_bytes += kv::Key::AllocatedBytes(name.size());
+      leased += key->newest->lease() == LeaseId() ? 0U : 1U;
       live_key_bytes += key->newest->is_delete() ? 0 : name.size();
       for (const kv::Version* version = key->newest; version != nullptr; version = version->older) {
         ++versions;
@@ -106,6 +108,9 @@ class CounterChecker : public Checker {
         absent += version->has_value() ? 0U : 1U;
       }
     }
+    Compare(node, "versions", history.version_count(), versions);
+    Compare(node, "keys with a lease", node.replica().machine().store().leases().key_count(),
+            leased);
     Compare(node, "bytes of current versions", history.live_bytes(), live_bytes);
     Compare(node, "bytes of past versions", history.past_bytes(), past_bytes);
     Compare(node, "bytes of keys", history.key_bytes(), key_bytes);

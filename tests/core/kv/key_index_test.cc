@@ -49,6 +49,9 @@ void CheckIndexAgainstMap(std::size_t keys_max, std::size_t changes) {
     IndexedRow* const expected = row == rows.end() ? nullptr : &row->second;
     IndexedRow* const* const found = index.Find(name(number));
     RC_ASSERT((found == nullptr ? nullptr : *found) == expected);
+    if (expected != nullptr) {
+      index.Erase(expected);  // the table shrinks
+    }
   }
 }
 
@@ -60,24 +63,23 @@ RC_GTEST_PROP(KeyIndexProperty, FindsKeysWithEqualHashes, ()) {
   CheckIndexAgainstMap<BadHash>(*rc::gen::inRange<std::size_t>(1, 400), 500);
 }
 
-TEST(KeyIndexTest, FindsEachOfManyKeys) {
+TEST(KeyIndexTest, FindsEachOfManyKeysWhileItShrinks) {
   std::vector<IndexedRow> rows(100'000);
   for (std::size_t i = 0; i < rows.size(); ++i) {
     rows[i].name = std::to_string(i);
   }
-  // Reserves capacity for none, some, and more than all of the keys.
-  for (const std::size_t reserved : {0UL, 30'000UL, 200'000UL}) {
-    KeyIndex<IndexedRow*, GoodHash> index;
-    index.Reserve(reserved);
-    for (IndexedRow& row : rows) {
-      index.Insert(&row);
-    }
-    for (IndexedRow& row : rows) {
-      ASSERT_NE(index.Find(row.name), nullptr);
-      ASSERT_EQ(*index.Find(row.name), &row);
-    }
-    EXPECT_EQ(index.Find("absent"), nullptr);
+  KeyIndex<IndexedRow*, GoodHash> index;
+  for (IndexedRow& row : rows) {
+    index.Insert(&row);
   }
+  EXPECT_EQ(index.Find("absent"), nullptr);
+  for (IndexedRow& row : rows) {
+    ASSERT_NE(index.Find(row.name), nullptr);
+    ASSERT_EQ(*index.Find(row.name), &row);
+    index.Erase(&row);
+    ASSERT_EQ(index.Find(row.name), nullptr);
+  }
+  EXPECT_LE(index.bytes(), 64U);
 }
 
 }  // namespace
