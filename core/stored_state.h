@@ -45,6 +45,8 @@ struct ReceivedPart {
   CheckpointId id;
   raft::SnapshotPart part;
   std::uint64_t reserve_bytes = 0;  // the chunk is rejected if it would leave less disk space
+  // The replica has freed its data for this last chunk. Only one with memory_bytes_max does that.
+  bool is_unloaded = false;
 };
 
 // Deletes the staged snapshot chunks from state.db.
@@ -74,6 +76,9 @@ struct Maintenance {
 struct PartOutcome {
   std::string rejected;                    // why storing or installing failed; empty on success
   std::unique_ptr<kv::Machine> installed;  // for the last chunk: the new data of state.db
+  // If ReceivedPart::is_unloaded, and the snapshot is rejected: the unchanged data of state.db.
+  std::shared_ptr<kv::Machine> reloaded = {};
+  std::uint64_t index_bytes = 0;  // about the most memory that the rows staged so far will take
 };
 
 }  // namespace lockstep

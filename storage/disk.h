@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <vector>
 
@@ -37,6 +38,8 @@ class Disk {
   // one transaction, durably. Rejects a snapshot that does not fit beside the disk's reserve.
   virtual absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
                                                 std::uint64_t reserve_bytes) = 0;
+  // Loads the data of state.db again.
+  virtual absl::StatusOr<std::unique_ptr<kv::Machine>> ReloadMachine() = 0;
   // Removes what is kept.
   virtual absl::Status ForgetParts() = 0;
 

@@ -53,6 +53,10 @@ absl::StatusOr<PartOutcome> StoreDisk::StorePart(const raft::SnapshotPart& part,
   return outcome;
 }
 
+absl::StatusOr<std::unique_ptr<kv::Machine>> StoreDisk::ReloadMachine() {
+  return store_.state().ReloadMachine();
+}
+
 absl::Status StoreDisk::ForgetParts() { return MeasureStateFile(StateToWrite().ForgetParts()); }
 
 absl::StatusOr<raft::SnapshotPart> StoreDisk::ReadPart(const raft::PartWanted& wanted) {

@@ -27,6 +27,7 @@ class StoreDisk : public Disk {
   absl::Status Store(const kv::Delta& delta) final;
   absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
                                         std::uint64_t reserve_bytes) final;
+  absl::StatusOr<std::unique_ptr<kv::Machine>> ReloadMachine() override;
   absl::Status ForgetParts() final;  // deletes the chunks received so far
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) final;
   absl::Status CloseView() final;  // ends the read transaction of ReadPart()

@@ -20,6 +20,7 @@ enum class BuggifyPoint : std::uint8_t {
   kRefuseRequest,    // a request finds the queue full
   kDropResponse,     // a response finds no memory
   kSlowLoad,         // a load of values takes several election timeouts
+  kUnloadData,       // the data leaves memory before a snapshot is installed
   kCount,
 };
 

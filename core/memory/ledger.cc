@@ -13,13 +13,12 @@ std::uint64_t Remainder(std::uint64_t total, std::uint64_t part) {
 
 }  // namespace
 
-// The program and the minimums leave half of the limit to the data.
 MemoryLedger::MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes)
     : bytes_max_(bytes_max),
       message_bytes_(message_bytes),
       program_bytes_(bytes_max / 8),  // with the allocator's waste
       minimums_{0,
-                bytes_max / 4,
+                bytes_max / 16 * 3,
                 bytes_max / 32,
                 bytes_max / 32,
                 bytes_max / 64,
@@ -37,6 +36,22 @@ std::uint64_t MemoryLedger::Committed() const {
 
 std::uint64_t MemoryLedger::Excess() const {
   return has_limit() ? Remainder(Committed(), bytes_max_) : 0;
+}
+
+bool MemoryLedger::IsOverdrawn() const {
+  std::uint64_t bytes = program_bytes_;
+  for (const MemoryMeter& meter : meters_) {
+    bytes += meter.charged_bytes();
+  }
+  return has_limit() && bytes > bytes_max_;
+}
+
+std::uint64_t MemoryLedger::LentToResponses() const {
+  std::uint64_t bytes = 0;
+  for (auto i = static_cast<std::size_t>(MemoryAccount::kSmallResponses); i < kAccounts; ++i) {
+    bytes += Remainder(meters_[i].charged_bytes(), std::max(minimums_[i], message_bytes_));
+  }
+  return bytes;
 }
 
 std::uint64_t MemoryLedger::Available(MemoryAccount account) const {

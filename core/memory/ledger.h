@@ -14,7 +14,7 @@
 namespace lockstep {
 
 enum class MemoryAccount : std::uint8_t {
-  // The first two never wait, because a follower must apply what is committed. Backpressure on writes bounds them.
+  // The first two come first, because a follower must apply what is committed. Backpressure on writes bounds them.
   kData,  // the index, leases, sessions and watches
   kRaft,  // the log, the changes since the last checkpoint, and the cache
   kConnections,
@@ -34,11 +34,17 @@ class MemoryLedger {
   // `bytes_max` includes the program itself; 0 means no limit. Each account may always hold `message_bytes`.
   MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes);
 
+  // What the program and the minimums leave to the data.
+  static std::uint64_t DataShareOf(std::uint64_t bytes_max) { return bytes_max / 16 * 9; }
+
   std::uint64_t bytes_max() const { return bytes_max_; }
   bool has_limit() const { return bytes_max_ != 0; }
   MemoryMeter& meter(MemoryAccount account) { return meters_[static_cast<std::size_t>(account)]; }
   std::uint64_t used(MemoryAccount account) const {
     return meters_[static_cast<std::size_t>(account)].charged_bytes();
+  }
+  std::uint64_t Minimum(MemoryAccount account) const {
+    return minimums_[static_cast<std::size_t>(account)];
   }
   bool IsBorrowing(MemoryAccount account) const {
     return has_limit() && used(account) > Minimum(account);
@@ -56,13 +62,14 @@ class MemoryLedger {
   std::uint64_t Excess() const;
   // Whether paused clients must give their memory back.
   bool is_short() const { return has_claim() || Excess() > 0; }
+  // Whether the accounts hold more than the limit. Ports then end the calls of slow clients too, and the data waits.
+  bool IsOverdrawn() const;
+  // Returns the bytes that responses and events hold beyond what they are guaranteed.
+  std::uint64_t LentToResponses() const;
 
  private:
   static constexpr std::size_t kAccounts = 8;
 
-  std::uint64_t Minimum(MemoryAccount account) const {
-    return minimums_[static_cast<std::size_t>(account)];
-  }
   // The program, and what each account uses or is guaranteed.
   std::uint64_t Committed() const;
 

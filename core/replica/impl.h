@@ -23,6 +23,7 @@
 #include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
 #include "core/replica/forwarding.h"
+#include "core/replica/index_growth.h"
 #include "core/replica/lag_tracker.h"
 #include "core/replica/log_clock.h"
 #include "core/replica/replay.h"
@@ -119,7 +120,7 @@ class Replica::Impl {
 
   void Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
     node_.TimeIs(now);  // only records the time; Advance() also fires Raft's timers
-    if (MayServeLocalState()) {
+    if (MayStartWatches()) {
       watches_.Request(stream, request, machine_, now);
     } else {
       watches_.Hold(stream, request);
@@ -173,19 +174,7 @@ class Replica::Impl {
     ProcessAfterInput();
   }
 
-  void SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now) {
-    checkpoints_.PartStored(id);
-    loads_.SetInstalling(checkpoints_.is_installing());
-    if (!outcome.rejected.empty()) {
-      node_.Advance(now);
-      node_.PartRejected(outcome.rejected);
-    } else if (outcome.installed == nullptr) {
-      node_.PartStored(now);
-    } else {
-      ReplaceMachine(std::move(*outcome.installed), now);
-    }
-    ProcessAfterInput();
-  }
+  void SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now);
 
   // `view` identifies the read transaction on state.db from which the chunk came.
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now) {
@@ -220,38 +209,7 @@ class Replica::Impl {
 
   // Handles a measurement of free disk space.
   void DiskHas(const DiskSpace& space, Instant now) {
-    const bool was_short = reserve_.is_short();
-    const bool log_was_short = reserve_.log_is_short();
-    disk_ = space;
-    checkpoints_.SetDiskSpace(space);
-    reserve_.Measured(checkpoints_.WithoutBacklog(space),
-                      node_.log().last_index().value - node_.log().base().index.value,
-                      node_.log().bytes(), machine_.store().history().live_bytes(),
-                      LastingIndexBytes());
-    if (reserve_.is_short() != was_short) {
-      Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
-           (space.log_free_bytes
-                ? std::to_string(*space.log_free_bytes) + " bytes are free in wal-dir; "
-                : "") +
-               std::to_string(space.free_bytes) + " bytes are free, and " +
-               std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
-               std::to_string(machine_.store().history().live_bytes()) + ", and its index " +
-               std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
-               " that memory-bytes-max allows it");
-    }
-    // Spilled entries take at most half of the free space, less the reserve.
-    const std::uint64_t unused = space.free_bytes / 2 + node_.spilled().bytes() / 2;
-    const kv::History& history = machine_.store().history();
-    node_.SetSpillSpace(unused - std::min(unused, config_.disk_reserve_bytes),
-                        history.live_bytes() + history.past_bytes());
-    using Shortage = raft::Shortage;
-    node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
-                      : reserve_.is_short()    ? Shortage::kQuota
-                                               : Shortage::kNone,
-                      now);
-    if (reserve_.log_is_short() || log_was_short) {
-      node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
-    }
+    MeasureSpace(space, now);
     ProcessAfterInput();
   }
 
@@ -309,6 +267,8 @@ class Replica::Impl {
   // are built only if a request was waiting at the start.
   Index last_started_index() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
+  // ---- Memory and disk space (impl_memory.cc)
+
   std::uint64_t IndexBytes() const {
     return machine_.store().history().reserved_bytes() + machine_.store().leases().bytes();
   }
@@ -323,7 +283,19 @@ class Replica::Impl {
     return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
   }
 
+  // Decides whether data may be added.
+  void MeasureSpace(DiskSpace space, Instant now);
   void CountMemory();
+  // Whether the data must not grow until slow clients have returned memory.
+  bool AwaitsLentMemory() const { return node_.now() < lent_memory_deadline_; }
+  // Whether the log must not grow until more of it is applied.
+  bool LogOutrunsApplying() const {
+    return is_applying() && memory_.has_limit() &&
+           BufferBytes() > memory_.Minimum(MemoryAccount::kRaft);
+  }
+  // Decides on a command that adds `bytes` to the index. REQUIRES: this node leads.
+  enum class Fit : std::uint8_t { kYes, kNo, kUnknownUntilApplied };
+  Fit FitsIndex(std::uint64_t bytes);
   // The memory of the log, and of the changes that no checkpoint has stored.
   std::uint64_t BufferBytes() const;
   std::uint64_t CacheBytesMax() const;
@@ -355,8 +327,7 @@ class Replica::Impl {
       return {};
     }
     const std::uint64_t backlog = checkpoints_.backlog_bytes();
-    const bool must_apply_first =
-        is_applying() && (memory_.IsBorrowing(MemoryAccount::kRaft) || AwaitsCheckpoint());
+    const bool must_apply_first = LogOutrunsApplying() || (is_applying() && AwaitsCheckpoint());
     return backlog / 2 > config_.backlog_bytes_max || must_apply_first
                ? Instant::Never()
                : pacer_.AcknowledgesAt(backlog);
@@ -388,6 +359,7 @@ class Replica::Impl {
   }
   // A conflict means that the leader's log has another history, which Raft rules out unless members have lost data.
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
+  bool MayStartWatches() const { return MayServeLocalState() && !machine_.is_unloaded(); }
 
   // Whether this node leads, and committed entries may be missing from its applied state.
   bool LeadsWithStaleState() const {
@@ -422,6 +394,8 @@ class Replica::Impl {
   // Returns the command's log position, a refusal, or nullopt if it must wait because IsLogFull().
   using Proposal = std::optional<std::variant<raft::LogPosition, Refusal>>;
   Proposal Propose(const kv::Command& command, const kv::Credentials& credentials, Instant now);
+  // Holds this command and all later ones until the present log is applied. Returns nullopt.
+  Proposal AwaitAppliedLog();
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
@@ -455,9 +429,23 @@ class Replica::Impl {
   void RequestMaintenanceIfDue();
   void TransferIfCheckpointStalls();
   void TickIfDue(Instant now);
-  void ReplaceMachine(kv::Machine machine, Instant now);
   // Must be called after machine_ is loaded or replaced.
   void ConfigureMachine();
+
+  // ---- Received snapshots (impl_snapshots.cc)
+
+  void ReceiveChunk(raft::SnapshotPart chunk);
+  void StoreChunk(raft::SnapshotPart chunk);
+  // The memory of the index, and of the one that will replace it.
+  std::uint64_t BytesOfBothIndexes() const;
+  bool MustUnload() const;
+  // Whether the last chunk has arrived, and there is memory for its index.
+  bool MayInstall() const;
+  void Install();
+  // Ends or restarts all work that refers to the data.
+  void ReleaseMachine();
+  void ReplaceMachine(kv::Machine machine);
+  void SnapshotInstalled(Instant now);
 
   // A follower serves requests and watches from its applied state. While it has any, it requests the commit index
   // without waiting for the next heartbeat.
@@ -494,6 +482,16 @@ class Replica::Impl {
   LogClock clock_;
   DigestExchange digests_;  // compares hashes of the data with peers, to detect divergence
   Checkpoints checkpoints_;
+  IndexGrowth growth_;
+  Instant lent_memory_deadline_;  // 0 unless the ledger is overdrawn
+  // The snapshot that is being received.
+  struct Incoming {
+    std::uint64_t index_bytes = 0;                 // PartOutcome::index_bytes
+    std::optional<raft::SnapshotPart> last_chunk;  // until MayInstall()
+    bool prefers_unloading = false;
+    bool is_discarded = false;  // results for its chunks may still arrive
+  };
+  Incoming incoming_;
   WritePacer pacer_;
   bool is_paced_ = false;  // as of the last ReleaseHeld(), so that no write overtakes a held one
   Retention retention_;
@@ -505,9 +503,9 @@ class Replica::Impl {
   LagTracker lag_;
   HeldCommands held_;
   std::optional<Index>
-      log_full_at_;  // the commit index when a command exceeded uncommitted_bytes_max
-  bool awaits_applied_log_ = false;  // that command instead needs all earlier entries applied
-  bool is_forwards_turn_ = false;    // the last proposed command was of this node's own client
+      log_full_at_;                // the commit index when a command exceeded uncommitted_bytes_max
+  Index awaited_index_;            // if not 0, that command instead needs this entry applied
+  bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
   // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();

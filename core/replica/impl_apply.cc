@@ -16,6 +16,9 @@
 namespace lockstep {
 
 void Replica::Impl::ProcessAfterInput() {
+  if (MayInstall()) {
+    Install();
+  }
   administration_.ProposeOwnRemoval(node_.now(), node_, requests_);  // only if that was requested
   forwarding_.SendAndExpire(node_, requests_);
   ProposeQueued();
@@ -29,8 +32,9 @@ void Replica::Impl::ProcessAfterInput() {
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   ResumeConfirmed();
   commit_notice_.SendIfDue(node_);
-  if (std::optional<Checkpoint> checkpoint = checkpoints_.Begin(
-          machine_, reserve_.disk_is_short() || RowsExceed(64) || AwaitsCheckpoint())) {
+  if (std::optional<Checkpoint> checkpoint =
+          checkpoints_.Begin(machine_, reserve_.disk_is_short() || RowsExceed(64) ||
+                                           AwaitsCheckpoint() || MustUnload())) {
     pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
     effects_.state_writes.emplace_back(*std::move(checkpoint));
   }
@@ -100,18 +104,18 @@ void Replica::Impl::ResumeConfirmed() {
 }
 
 void Replica::Impl::ReleaseHeld() {
-  if (MayServeLocalState()) {
+  if (MayStartWatches()) {
     watches_.Release(machine_, node_.now());
   }
   is_paced_ = node_.now() < pacer_.AdmitsAt(checkpoints_.backlog_bytes());
   // Own and forwarded commands take turns at a full log. Only transactions go on to wait for a checkpoint.
   const bool has_new_space =
       log_full_at_ &&
-      (!IsLogFull() || (awaits_applied_log_ ? applied() == node_.log().last_index()
-                                            : node_.commit_index() > *log_full_at_));
+      (!IsLogFull() || (awaited_index_ != Index() ? applied() >= awaited_index_
+                                                  : node_.commit_index() > *log_full_at_));
   if (has_new_space) {
     log_full_at_.reset();
-    awaits_applied_log_ = false;
+    awaited_index_ = {};
   }
   const bool releases_forwards = has_new_space || !BlocksWrites();
   if (releases_forwards && is_forwards_turn_) {
@@ -198,7 +202,7 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
       awaited && !machine_.is_applying() &&
       machine_.revision().value > awaited->value + config_.watch_limits.versions_at_once / 4;
   return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch &&
-         !AwaitsCheckpoint();
+         !AwaitsCheckpoint() && !AwaitsLentMemory() && !machine_.is_unloaded();
 }
 
 bool Replica::Impl::MayStartEntry(const raft::Entry& entry) {
@@ -288,22 +292,6 @@ void Replica::Impl::ConfigureMachine() {
     }
     return true;
   });
-}
-
-void Replica::Impl::ReplaceMachine(kv::Machine machine, Instant now) {
-  applier_.Abandon();
-  reads_.Preempt({kv::kUnlimited}, requests_);
-  machine_ = std::move(machine);
-  ConfigureMachine();
-  watches_.Installed(machine_);
-  digests_.SnapshotApplied();  // discards the hashes of the old data
-  checkpoints_.Installed(applied());
-  const kv::Summary summary = machine_.summary();
-  node_.SnapshotInstalled({.position = {summary.applied_index, summary.applied_term},
-                           .time = summary.time,
-                           .membership = machine_.membership()},
-                          now);
-  requests_.SnapshotApplied(applied());
 }
 
 }  // namespace lockstep

@@ -216,6 +216,12 @@ void Replica::Impl::ProposeOrForward(Request&& request, kv::Command&& command, I
   }
 }
 
+Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog() {
+  log_full_at_ = node_.commit_index();
+  awaited_index_ = node_.log().last_index();
+  return std::nullopt;
+}
+
 Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
                                                const kv::Credentials& credentials, Instant now) {
   const auto refuse = [](RefusalKind kind, std::string text) {
@@ -239,7 +245,13 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
       !conflict.empty()) {
     return refuse(RefusalKind::kInvalid, std::move(conflict));
   }
-  if (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command))) {
+  const std::uint64_t growth = memory_.has_limit() ? IndexGrowth::Of(command) : 0;
+  const Fit fit = growth == 0 || node_.LacksSpace() ? Fit::kYes : FitsIndex(growth);
+  if ((fit == Fit::kUnknownUntilApplied || (transact != nullptr && LogOutrunsApplying())) &&
+      !node_.is_transferring()) {
+    return AwaitAppliedLog();
+  }
+  if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command)))) {
     return refuse(RefusalKind::kNoSpace,
                   "no space for more data: only deletes and reads are served");
   }
@@ -266,9 +278,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
         std::max(cost.kept_bytes, cost.kept_values * config_.limits.request_bytes_max);
     if (bytes_max > CopiedBytesMax() && applied() < node_.log().last_index() &&
         !node_.is_transferring()) {
-      log_full_at_ = node_.commit_index();
-      awaits_applied_log_ = true;
-      return std::nullopt;
+      return AwaitAppliedLog();
     }
     if (cost.kept_values > 1 && cost.kept_bytes > CopiedBytesMax()) {
       return refuse(RefusalKind::kInvalid,
@@ -296,6 +306,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
     }
   }
   const auto position = std::get<raft::LogPosition>(proposed);
+  growth_.Proposed(position.index, growth);
   if (transact != nullptr) {
     proposed_.Add(*transact, credentials, position);
   } else if (const auto* close = std::get_if<kv::CloseSession>(&command)) {

@@ -80,19 +80,19 @@ Effects Replica::Impl::TakeEffects() {
     administration_.TransferEnded(*from_node.transfer_ended, requests_);
   }
   for (raft::SnapshotPart& part : from_node.received_parts) {
-    ReceivedPart received = checkpoints_.Receive(std::move(part));
-    received.reserve_bytes = config_.disk_reserve_bytes;
-    effects_.state_writes.emplace_back(std::move(received));
-    loads_.SetInstalling(checkpoints_.is_installing());
+    ReceiveChunk(std::move(part));
   }
   if (from_node.received_unused) {
     effects_.state_writes.emplace_back(DiscardParts{});
+    incoming_.index_bytes = 0;
+    incoming_.is_discarded = true;
   }
   digests_.AttachDigests(from_node.messages, node_);
   RequestCommitNotices(from_node.messages);
   forwarding_.PrependMessages(from_node.messages);
   lag_.Update(node_, applied());
-  const bool has_more_work = CanApply() || reads_.HasWork(machine_);
+  const bool was_awaiting_memory = AwaitsLentMemory();
+  const bool has_more_work = CanApply() || MayInstall() || reads_.HasWork(machine_);
   machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : CacheBytesMax());
   Effects effects = Take(effects_);
   const kv::Effort applying = applier_.slice().Renew();
@@ -131,8 +131,13 @@ Effects Replica::Impl::TakeEffects() {
   }
   effects.deadline = std::min({from_node.deadline, requests_.next_deadline(), next_tick,
                                forwarding_.next_deadline(), commit_notice_.next_deadline()});
-  effects.deadline =
-      std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
+  if (!machine_.is_unloaded()) {
+    effects.deadline =
+        std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
+  }
+  if (was_awaiting_memory) {  // ports return memory without an input
+    effects.deadline = std::min(effects.deadline, node_.now() + Milliseconds(10));
+  }
   effects.deadline =
       std::min(effects.deadline,
                std::max(std::min(next_maintenance_, PacerDeadline()), node_.now() + Duration{1}));
@@ -141,36 +146,6 @@ Effects Replica::Impl::TakeEffects() {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;
-}
-
-void Replica::Impl::CountMemory() {
-  constexpr std::uint64_t kWatchBytes = 1024;
-  data_memory_.Resize(IndexBytes() + machine_.session_reply_bytes() +
-                      kWatchBytes * watches_.size());
-  raft_memory_.Resize(BufferBytes() + machine_.cache().bytes());
-}
-
-std::uint64_t Replica::Impl::BufferBytes() const {
-  constexpr std::uint64_t kEntryBytes = 128;
-  const raft::Log& log = node_.log();
-  // The backlog has its own copy of small values.
-  return log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
-         std::max(checkpoints_.backlog_bytes(), checkpoints_.copied_bytes()) +
-         checkpoints_.row_bytes() + checkpoints_.row_bytes_in_flight();
-}
-
-std::uint64_t Replica::Impl::CacheBytesMax() const {
-  const std::uint64_t limit = config_.memory_bytes_max;
-  if (limit == 0) {
-    return config_.cache_bytes;
-  }
-  if (checkpoints_.is_installing()) {
-    return 0;
-  }
-  // The cache may borrow half of what the data leaves unused.
-  const std::uint64_t unused = limit / 2 - std::min(limit / 2, data_memory_.bytes());
-  const std::uint64_t own = std::min(limit / 16, limit / 4 - std::min(limit / 4, BufferBytes()));
-  return std::min(config_.cache_bytes, own + (memory_.is_short() ? 0 : unused / 2));
 }
 
 Status Replica::Impl::GetStatus(Instant now) const {

@@ -458,7 +458,7 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->work.Resume(limits_.slice);
   } else {
     const std::optional<Revision> oldest = OldestNeeded(awaited->read, machine);
-    if (!oldest && machine.is_applying()) {
+    if (machine.is_unloaded() || (!oldest && machine.is_applying())) {
       between_entries_.push_back(id);
       return;
     }

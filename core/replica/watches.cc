@@ -18,6 +18,13 @@ using kv::Versions;
 
 constexpr std::uint64_t kResponseOverheadBytes = 64;
 constexpr std::size_t kWatchesOfStreamMax = 200'000;
+constexpr std::uint64_t kWatchBytes = 1024;
+
+// A watch with long keys counts as several. It and the index of watches each have a copy of them.
+std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
+  return std::max<std::uint64_t>(kWatchBytes,
+                                 kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()));
+}
 
 bool PassesEventFilter(const Version& change, const CreateWatch& request) {
   return !(change.is_delete() ? request.without_deletes : request.without_puts);
@@ -243,9 +250,11 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
     return refuse(WatchRefused::Reason::kIdTaken);
   }
   const std::uint64_t watches_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
-  if (stream.watches.size() >= kWatchesOfStreamMax || watches_.size() >= watches_max) {
+  if (stream.watches.size() >= kWatchesOfStreamMax ||
+      (bytes_ + MemoryOfWatch(keys) - 1) / kWatchBytes >= watches_max) {
     return refuse(WatchRefused::Reason::kTooMany);
   }
+  bytes_ += MemoryOfWatch(keys);
   auto watch = std::make_unique<Watch>();
   watch->number = ++last_number_;
   watch->stream = &stream;
@@ -313,6 +322,7 @@ void Watches::Erase(Watch& watch) {
   }
   awaiting_values_.erase(watch.number);
   ReleaseTicket(watch);
+  bytes_ -= MemoryOfWatch(watch.request.keys);
   watch.stream->watches.erase(watch.id);
   watches_.erase(watch.number);
 }
@@ -455,6 +465,9 @@ void Watches::Installed(const kv::Machine& machine) {
 }
 
 void Watches::Proceed(const kv::Machine& machine, Instant now) {
+  if (machine.is_unloaded()) {
+    return;
+  }
   keeps_history_ = machine.store().history().keeps_history();
   // Compaction is about to remove versions that the catch-up refers to.
   if (catch_up_ != nullptr && machine.store().history().compacted() != compacted_ &&

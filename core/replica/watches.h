@@ -55,7 +55,7 @@ class Watches {
   bool is_fanning_out() const { return fan_out_ != nullptr; }
   // Starts the next slices, and returns the work done in the last ones.
   kv::Effort RenewSlices();
-  // Must be called after a snapshot has replaced the machine.
+  // Must be called after the machine was replaced or unloaded.
   void Installed(const kv::Machine& machine);
 
   // Returns the lowest next revision of the watches that are unsynced only because they wait for values. Their clients
@@ -69,6 +69,7 @@ class Watches {
   // Whether a watch waits only because other streams have not delivered their large responses.
   bool has_starved_watch() const;
   std::size_t size() const { return watches_.size(); }
+  std::uint64_t bytes() const { return bytes_; }  // the memory of the watches, without their events
   std::size_t stream_count() const { return streams_.size() + held_.size(); }
 
  private:
@@ -165,6 +166,7 @@ class Watches {
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number
   std::uint64_t last_number_ = 0;
+  std::uint64_t bytes_ = 0;
 
   // The synced watches, by key and by range.
   std::map<std::pair<std::string, std::uint64_t>, Watch*, std::less<>> by_key_;

@@ -10,6 +10,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/kv.pb.h"
 #include "sim/base/violation.h"
+#include "sim/check/model/memory_need.h"
 
 namespace lockstep::sim {
 namespace {
@@ -66,7 +67,8 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
 
 void ExhaustIndex(LoadClient& client, const Contest& contest) {
   const Settings& settings = contest.settings;
-  const std::int64_t key_memory = 280 + 2 * settings.filling_key_bytes;
+  const std::int64_t key_memory = static_cast<std::int64_t>(
+      KeyMemoryOf(static_cast<std::uint64_t>(settings.filling_key_bytes) + 12));
   std::int64_t keys = 0;
   net::CallStatus status;
   bool has_competed = false;

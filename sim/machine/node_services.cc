@@ -42,7 +42,8 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
     thresholds.default_lock_ttl = election * 8;
     limits.read_timeouts = {.blocking_response = election * 3,
                             .blocking_stream = election * 3,
-                            .over_budget = election * 15};
+                            .over_budget = election * 15,
+                            .overdrawn = election};
     limits.denied_requests = server::rpc::DeniedRequestAllowance(1000);
   }
   thresholds.health_interval = election / 2;
@@ -159,7 +160,8 @@ void NodeServices::Listen() {
           .frame_bytes = frame_bytes,
           .timeouts = limits_.read_timeouts,
           .check_credentials = settings_.client_cert_auth ? services_.CredentialCheck() : nullptr,
-          .denied_requests = limits_.denied_requests});
+          .denied_requests = limits_.denied_requests,
+          .memory = &driver_.memory()});
 }
 
 void NodeServices::ClosePorts() {

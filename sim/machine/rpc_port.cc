@@ -167,6 +167,7 @@ class RpcPort::ServerCall final : public rpc::Client {
   std::shared_ptr<rpc::Call> unsent;        // a response to a stalled client keeps its memory
   std::unique_ptr<rpc::Exchange> exchange;  // null for a unary method
   Instant last_read;
+  Instant behind_since;
   std::optional<std::vector<std::string>> held;  // messages that wait for the credential check
   rpc::Status denial;                            // the error of that check
   bool has_message = false;
@@ -174,7 +175,7 @@ class RpcPort::ServerCall final : public rpc::Client {
  private:
   void CountUnread(std::size_t bytes) {
     if (!is_full()) {
-      last_read = port_.process_.Now();
+      last_read = behind_since = port_.process_.Now();
     }
     unread_ += bytes;
     if (is_full()) {
@@ -307,7 +308,9 @@ void RpcPort::Tick() {
          .is_over_budget = call->unsent != nullptr && call->unsent->is_over_budget(),
          .blocks_others = (call->exchange != nullptr && call->exchange->blocks_others()) ||
                           (call->unsent != nullptr && call->unsent->blocks_others()),
-         .is_repeatable = call->unsent == nullptr || call->unsent->is_repeatable()});
+         .is_repeatable = call->unsent == nullptr || call->unsent->is_repeatable(),
+         .is_overdrawn = options_.memory != nullptr && options_.memory->IsOverdrawn(),
+         .behind = process_.Now() - call->behind_since});
     if (!code) {
       ScheduleTick();
       continue;
@@ -454,7 +457,7 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
       last_timeout_ = network_.scheduler_.now();
     }
     open->unsent = returned;
-    open->last_read = process_.Now();
+    open->last_read = open->behind_since = process_.Now();
     ScheduleTick();
     return;
   }

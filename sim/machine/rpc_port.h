@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/memory/ledger.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/call_policy.h"
 #include "sim/base/process.h"
@@ -43,6 +44,7 @@ class RpcPort final : public server::rpc::CallReturn {
     std::function<void(std::string_view, std::unique_ptr<server::rpc::Call>)> check_credentials =
         nullptr;
     server::rpc::DeniedRequestAllowance denied_requests = {};
+    const MemoryLedger* memory = nullptr;  // null: no limit
   };
 
   // REQUIRES: the address is free; `network` and `process` outlive the port; every unary call is returned before the

@@ -213,7 +213,7 @@ const std::vector<SettingField>& SettingFields() {
        "The sum of the rare paths that nodes take now and then during the faults: "
        "1 step down, 2 shortest election timeout, 4 one entry in an append, 8 pause applying, "
        "16 early checkpoint, 32 empty the cache, 64 queue a request, 128 refuse a request, "
-       "256 drop a response, 512 slow load.",
+       "256 drop a response, 512 slow load, 1024 unload the data for a snapshot.",
        &Settings::buggify, 0, (1 << static_cast<int>(BuggifyPoint::kCount)) - 1},
       {"memory_bytes",
        "The memory of each machine, and its `memory-bytes-max`, from which the node derives its "

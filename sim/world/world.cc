@@ -116,10 +116,12 @@ class SimBuggifier final : public Buggifier {
 
   bool Fires(BuggifyPoint point) override {
     const bool is_costly = point == BuggifyPoint::kStepDown || point == BuggifyPoint::kSlowLoad;
+    const bool is_seldom_reached =
+        point == BuggifyPoint::kShortestTimeout || point == BuggifyPoint::kUnloadData;
     if ((points_ >> static_cast<int>(point) & 1) == 0 ||
-        !random_.Chance(1, is_costly                                 ? 32
-                           : point == BuggifyPoint::kShortestTimeout ? 2
-                                                                     : 10)) {
+        !random_.Chance(1, is_costly           ? 32
+                           : is_seldom_reached ? 2
+                                               : 10)) {
       return false;
     }
     world_.probes.Count(Probe::kBuggified);

@@ -23,6 +23,9 @@ absl::StatusOr<StateResult> Do(Checkpoint& checkpoint, Disk& disk) {
 absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
   LOCKSTEP_ASSIGN_OR_RETURN(PartOutcome outcome,
                             disk.StorePart(received.part, received.reserve_bytes));
+  if (received.is_unloaded && outcome.installed == nullptr) {
+    LOCKSTEP_ASSIGN_OR_RETURN(outcome.reloaded, disk.ReloadMachine());
+  }
   return PartStored{received.id, std::move(outcome)};
 }
 

@@ -12,6 +12,7 @@
 #include "storage/migrate/state_format_6.h"
 #include "storage/migrate/state_migration.h"
 #include "storage/snapshot/chunk_compression.h"
+#include "storage/snapshot/snapshot_memory.h"
 #include "storage/snapshot/snapshot_space.h"
 #include "storage/snapshot/state_view.h"
 #include "storage/sqlite/database_file.h"
@@ -102,6 +103,7 @@ class StateStore::Impl {
   absl::Status Create(const FirstStart& first);
   absl::StatusOr<kv::Image> Load();
   absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine(std::uint64_t verified_bytes_max);
+  absl::StatusOr<std::unique_ptr<kv::Machine>> ReloadMachine();
   absl::Status MakeDurable();
   absl::Status StartWriting();
   absl::Status Lower(Release release);
@@ -125,6 +127,7 @@ class StateStore::Impl {
   absl::Status TrySetMade();
   absl::StatusOr<kv::Image> TryLoad();
   absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine(std::uint64_t verified_bytes_max);
+  absl::StatusOr<StoredMachine> ReadData() const;
   absl::Status TryStartWriting();
   // Makes space for the write-ahead log of the previous process, if the disk cannot take it.
   absl::Status MakeSpaceForWal();
@@ -192,6 +195,7 @@ class StateStore::Impl {
   std::optional<PageEraser> eraser_;  // set during a defragmentation
   int stuck_steps_ = 0;               // of it, in a row, for lack of space
   SnapshotSpace snapshot_space_;
+  SnapshotMemory snapshot_memory_;
 
   absl::Status failure_;
 
@@ -300,12 +304,7 @@ absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(
     LOCKSTEP_RETURN_IF_ERROR(CheckTree(*writer_));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*writer_));
-  LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
-                            ReadMachine(*writer_, stored_.side, stored_.rows, stored_.summary,
-                                        stored_.membership, &error));
-  if (data.machine == nullptr) {
-    return Damage(*writer_, error);
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data, ReadData());
   blocks_ = std::move(data.blocks);
   std::uint64_t bytes = size_bytes();
   for (const auto& [id, block] : blocks_) {
@@ -315,6 +314,24 @@ absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(
     LOCKSTEP_RETURN_IF_ERROR(Scrub(std::numeric_limits<std::uint64_t>::max()));
   }
   return std::move(data.machine);
+}
+
+absl::StatusOr<StoredMachine> StateStore::Impl::ReadData() const {
+  std::string error;
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
+                            ReadMachine(*writer_, stored_.side, stored_.rows, stored_.summary,
+                                        stored_.membership, &error));
+  if (data.machine == nullptr) {
+    return Damage(*writer_, error);
+  }
+  return data;
+}
+
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::ReloadMachine() {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  absl::StatusOr<StoredMachine> data = ReadData();
+  LOCKSTEP_RETURN_IF_ERROR(Remember(data.status()));
+  return std::move(data->machine);
 }
 
 absl::Status StateStore::Impl::MakeDurable() {
@@ -732,19 +749,23 @@ absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotP
   if (part.offset == 0) {
     LOCKSTEP_RETURN_IF_ERROR(received_rows.Clear());
     stored.received_rows = 0;
+    snapshot_memory_ = {};
   }
   for (const kv::Row& row : sent->rows) {
     LOCKSTEP_RETURN_IF_ERROR(received_rows.Append(row.id, row.content));
+    snapshot_memory_.Add(row);
   }
   LOCKSTEP_RETURN_IF_ERROR(received_rows.Flush());
   stored.received = {part.last_included, part.next};
   stored.received_rows += sent->rows.size();
   if (part.next != 0) {
+    outcome.index_bytes = snapshot_memory_.Estimate(stored.received_rows);
     LOCKSTEP_RETURN_IF_ERROR(Commit(stored, &transaction));
     return outcome;
   }
 
   // Complete: the index on the disk is looked at. Its digests were computed here from what was sent.
+  received_rows.Resume({});  // or the records of its blocks would be in memory twice
   LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
                             ReadMachine(*writer_, side, stored.received_rows, sent->summary,
                                         sent->membership, &outcome.rejected));
@@ -854,6 +875,9 @@ absl::StatusOr<kv::Image> StateStore::Load() { return impl_->Load(); }
 absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::LoadMachine(
     std::uint64_t verified_bytes_max) {
   return impl_->LoadMachine(verified_bytes_max);
+}
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::ReloadMachine() {
+  return impl_->ReloadMachine();
 }
 absl::Status StateStore::MakeDurable() { return impl_->MakeDurable(); }
 absl::Status StateStore::StartWriting() { return impl_->StartWriting(); }

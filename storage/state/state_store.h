@@ -155,6 +155,9 @@ class StateStore {
   absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
                                         std::uint64_t reserve_bytes = 0);
 
+  // As LoadMachine(), without verifying values. REQUIRES: StartWriting() has succeeded.
+  absl::StatusOr<std::unique_ptr<kv::Machine>> ReloadMachine();
+
   // Up to where StorePart() has got; lifting a file forgets that. REQUIRES: as StartWriting().
   raft::ReceivedParts received() const;
 

@@ -93,6 +93,16 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   return machine;
 }
 
+void Machine::Unload() {
+  CORE_ASSERT(!is_applying());
+  keys_before_ = key_count();
+  before_ = summary();
+  is_unloaded_ = true;
+  hosted_.Discard();
+  store_.Unload();
+  sessions_ = Sessions();
+}
+
 void Machine::Expect(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand) return;
   Expected& expected = ExpectedAt(entry.index);

@@ -87,6 +87,10 @@ class Machine {
   // Whether an entry is applied in part. The summary and its fields, and key_count(), are then those before it, and so
   // are the keys at revision(), if a history is kept. All else is in between.
   bool is_applying() const { return before_.has_value(); }
+  // Frees the keys, leases and sessions, to make space for another machine. They must not be read afterwards, and
+  // is_applying() stays true. REQUIRES: !is_applying().
+  void Unload();
+  bool is_unloaded() const { return is_unloaded_; }
   ValueCache& cache() const { return store_.history().cache(); }
 
   // The key as it stands; nullopt if absent.
@@ -172,6 +176,7 @@ class Machine {
   // The summary before the entry in progress, if that entry may pause.
   std::optional<Summary> before_;
   std::size_t keys_before_ = 0;
+  bool is_unloaded_ = false;
   std::uint64_t result_bytes_max_ = kUnlimited;  // for the entry in progress
   // Of the last entry applied.
   Index applied_index_;

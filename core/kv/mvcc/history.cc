@@ -118,6 +118,13 @@ History::~History() {
   }
 }
 
+void History::Unload() {
+  History empty;
+  empty.keeps_history_ = keeps_history_;
+  empty.compacted_ = compacted_;
+  *this = std::move(empty);
+}
+
 std::size_t History::bytes() const {
   constexpr std::size_t kShortcutBytes = 2 * sizeof(Shortcut);  // their nodes may be half empty
   // The storage has a record for each block of about 30 kB, or of one value.

@@ -49,6 +49,9 @@ class History {
   static std::optional<History> FromRows(Revision revision, const std::optional<HistoryRow>& kept,
                                          const NextRow& next, std::string* error);
 
+  // Frees all keys. Only keeps_history() and compacted() remain.
+  void Unload();
+
   // Starts keeping history at `revision`, the store's current revision.
   void KeepHistory(Revision revision);
 

@@ -105,6 +105,11 @@ class Store {
   // What happened since the last calls, or since construction: to keys, and to all else.
   void TakeKeysDelta(Delta& delta) { history_.TakeDelta(revision_, delta); }
   void TakeKeyRows(Delta& delta) { history_.TakeRows(delta); }
+  // See Machine::Unload().
+  void Unload() {
+    leases_ = {};
+    history_.Unload();
+  }
   // `last` is the index of the last entry that was applied.
   void TakeOthersDelta(Index last, Delta& delta);
 

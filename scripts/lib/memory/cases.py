@@ -71,6 +71,20 @@ async def together(trial: Trial) -> None:
     await asyncio.gather(replication.install_snapshot(trial), *map(run, CLIENT_CASES.values()))
 
 
+async def crowded_index(trial: Trial) -> None:
+    async def fill_and_delete() -> None:
+        await asyncio.sleep(5)
+        await replication.fill_index(trial)
+        await replication.fill_again(trial)
+
+    await trial.send(200 * [loads.SMALL_GET], concurrency=200)  # these connections are reused
+    await loads.many_watches(trial, 50, trial.scaled(33_000))
+    await loads.sessions(trial)
+    trial.pause_seconds = 20
+    await asyncio.gather(fill_and_delete(), loads.unread_sockets(trial), loads.paused_watchers(trial),
+                         loads.idle_connections(trial))
+
+
 async def all_again(trial: Trial) -> bool:
     return all([await again(trial) for again in dict.fromkeys(case.again for case in CLIENT_CASES.values())])
 
@@ -81,6 +95,7 @@ CASES = {
                      (LISTED, DELETED, EVENTS, ZEROS, MANY), members=3, flags=replication.SHORT_LOG),
     'queued-requests': Case('2,800 connections that each send a few reads of 15 kB, and read no response',
                             loads.queued_requests, loads.put_again, flags=('--key-bytes-max=16384',)),
+    'long-watches': Case('25,000 watches of ranges with keys of 4 kB', loads.long_watches, loads.watch_again),
     'kept-values-restart': Case('kept-values, after which all members are killed and restarted',
                                 replication.kept_values_replayed, loads.kept_values_again, (ZEROS,), members=3),
     'refill-restart': Case('refill, while a follower restarts',
@@ -91,6 +106,8 @@ CASES = {
                   replication.fill_in_burst, replication.fill_again),
     'slow-reader': Case('burst, while clients of two members slowly read descending lists of 110 MB',
                         replication.fill_beside_slow_readers, replication.fill_again, (LISTED,), members=3),
+    'crowded-index': Case('keys and their delete, beside all the watches, sessions and connections that fit',
+                          crowded_index, replication.fill_again, (LISTED,), members=3),
     'snapshot': Case('a snapshot for a follower whose index is full', replication.snapshot_on_full_index,
                      replication.fill_again, members=3, flags=replication.SHORT_LOG),
     'snapshot-leased': Case('snapshot, with keys that have a lease',

@@ -92,6 +92,23 @@ async def watched_delete(trial: Trial) -> None:
     await trial.finish(*watches)
 
 
+async def many_watches(trial: Trial, key_bytes: int, count: int) -> list[Call]:
+    """Creates watches on 50 streams, one after another. A refusal ends only its own stream."""
+    calls = []
+    for _ in range(50):
+        path, body = etcd('Watch', create_request={'key': b'x' * key_bytes, 'range_end': b'y' * key_bytes})
+        calls.append((await trial.connect()).start(path, body * (count // 50), half_closes=False).resume())
+        await wait_created(trial, calls)
+    return calls
+
+
+async def long_watches(trial: Trial) -> None:
+    calls = await many_watches(trial, 4000, trial.scaled(25_000))
+    await trial.pause()
+    abandon(*calls)
+    await trial.finish(*calls)
+
+
 async def watch_again(trial: Trial) -> bool:
     if not await put_again(trial):
         return False

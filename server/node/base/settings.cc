@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "core/memory/ledger.h"
+
 namespace lockstep::server {
 
 bool IsDialable(const Address& address) {
@@ -65,7 +67,7 @@ std::map<std::string, std::uint64_t> ApplyMemoryCeiling(Settings* settings) {
   const std::uint64_t ceiling = settings->memory_bytes_max;
   ReplicaConfig& core = settings->core;
   core.memory_bytes_max = ceiling;
-  core.index_bytes_max = ceiling / 2;
+  core.index_bytes_max = MemoryLedger::DataShareOf(ceiling);
   // The ledger bounds these two, so they may have any value.
   if (!settings->given.contains("cache-bytes")) {
     core.cache_bytes = std::min(core.cache_bytes, ceiling / 16);

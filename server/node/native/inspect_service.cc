@@ -24,8 +24,9 @@ struct UsageCall {
       return false;
     }
     const kv::Machine& machine = replica->machine();
-    if (machine.is_applying() && !machine.store().history().keeps_history()) {
-      return true;  // the entry in progress has already erased the versions of this revision
+    if (machine.is_unloaded() ||
+        (machine.is_applying() && !machine.store().history().keeps_history())) {
+      return true;  // the versions of this revision are gone
     }
     std::optional<v1::UsageResponse> response =
         scan.Step(machine.store().history(), machine.revision(), node.thresholds.usage_step_units);

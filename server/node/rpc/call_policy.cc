@@ -12,8 +12,8 @@ absl::Status Resumable(std::string_view cause) {
 std::optional<absl::StatusCode> ReadTimeouts::Check(const UnreadCall& call) const {
   const Duration blocking =
       call.is_stream || !call.is_repeatable ? blocking_stream : blocking_response;
-  if ((call.blocks_others && call.idle > blocking) ||
-      (call.is_over_budget && call.idle > over_budget)) {
+  const bool is_late = call.idle > blocking || (call.is_overdrawn && call.behind > overdrawn);
+  if ((call.blocks_others && is_late) || (call.is_over_budget && call.idle > over_budget)) {
     if (!call.is_repeatable) {
       return absl::StatusCode::kDataLoss;
     }

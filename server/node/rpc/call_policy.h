@@ -29,6 +29,8 @@ struct UnreadCall {
   bool is_over_budget = false;  // it has finished, and holds memory of an exhausted budget
   bool blocks_others = false;   // other clients wait for the memory that it holds
   bool is_repeatable = true;    // see Call::is_repeatable()
+  bool is_overdrawn = false;    // see MemoryLedger::IsOverdrawn()
+  Duration behind = {};         // since the client last had nothing to read
 };
 
 struct ReadTimeouts {
@@ -38,6 +40,7 @@ struct ReadTimeouts {
   Duration blocking_response = Seconds(3);
   Duration blocking_stream = Seconds(10);  // also for the response to a write
   Duration over_budget = Seconds(60);
+  Duration overdrawn = Seconds(1);  // even for a client that reads
 };
 
 // Limits the requests that a port passes to their methods after their credentials have failed its check.

@@ -22,6 +22,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "server/node/rpc/call_policy.h"
 #include "server/shell/http/websocket.h"
 
 namespace lockstep::server {
@@ -539,11 +540,14 @@ void HttpServer::UpdateSendTimeouts() {
     const bool blocks_others = request->response->blocks_others();
     MHD_set_connection_option(request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
                               blocks_others ? kBlockingIdleSeconds : kApiIdleSeconds);
-    // A slow reader must then return its memory, as a paused one must.
-    if (blocks_others && IsMemoryOverdrawn(*limits_.memory) &&
-        Clock::now() > request->sending_since +
-                           std::chrono::seconds(kBlockingIdleSeconds / kOverdrawnSpeedup)) {
-      shutdown(request->connection->descriptor, SHUT_RDWR);
+    // That timeout ends only paused clients.
+    const std::chrono::nanoseconds behind = Clock::now() - request->sending_since;
+    if (rpc::ReadTimeouts().Check({.idle = {},
+                                   .blocks_others = blocks_others,
+                                   .is_overdrawn = limits_.memory->IsOverdrawn(),
+                                   .behind = {behind.count()}})) {
+      // It fails only for a connection that has ended, which libmicrohttpd closes too.
+      static_cast<void>(shutdown(request->connection->descriptor, SHUT_RDWR));
     }
   }
 }

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <fstream>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -36,7 +37,21 @@ void LowerToLimits(const fs::path& mount, const fs::path& cgroup, const char* fi
   }
 }
 
-constexpr char kPurgeAllArenas[] = "arena.4096.purge";  // 4096 is MALLCTL_ARENAS_ALL
+template <class Value>
+Value AllocatorSetting(const char* name) {
+  Value value = 0;
+  std::size_t size = sizeof(value);
+  return mallctl(name, &value, &size, nullptr, 0) == 0 ? value : 0;
+}
+
+// Sets how long jemalloc keeps freed pages. Those that it has now are released, unless the time is unlimited.
+void SetDecay(ssize_t milliseconds) {
+  for (auto arena = AllocatorSetting<unsigned>("arenas.narenas"); arena-- > 0;) {
+    const std::string name = "arena." + std::to_string(arena) + ".dirty_decay_ms";
+    mallctl(name.c_str(), nullptr, nullptr, &milliseconds,
+            sizeof(milliseconds));  // fails for an unused arena
+  }
+}
 
 // Returns 0 if /proc cannot be read.
 std::uint64_t ResidentBytes() {
@@ -71,13 +86,18 @@ std::unique_ptr<PeriodicTask> StartMemoryPurger(std::uint64_t ceiling_bytes) {
   }
   // The time to fill the last quarter at 1 MiB per millisecond.
   const auto pause_ms = std::clamp<std::uint64_t>((ceiling_bytes / 4) >> 20, 20, 1000);
+  auto step = [ceiling_bytes, is_near = false]() mutable {
+    const std::uint64_t eighths = is_near ? 5 : 6;
+    if (ResidentBytes() > ceiling_bytes / 8 * eighths) {
+      is_near = true;
+      SetDecay(0);
+    } else if (std::exchange(is_near, false)) {
+      SetDecay(AllocatorSetting<ssize_t>("opt.dirty_decay_ms"));
+    }
+  };
   return std::make_unique<PeriodicTask>(SystemHost().environment, "purge",
                                         Milliseconds(static_cast<std::int64_t>(pause_ms)),
-                                        PeriodicTask::First::kAfterPause, [ceiling_bytes] {
-                                          if (ResidentBytes() > ceiling_bytes / 4 * 3) {
-                                            mallctl(kPurgeAllArenas, nullptr, nullptr, nullptr, 0);
-                                          }
-                                        });
+                                        PeriodicTask::First::kAfterPause, step);
 }
 
 }  // namespace lockstep::server

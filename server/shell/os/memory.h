@@ -16,7 +16,8 @@ namespace lockstep::server {
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
 
 // jemalloc keeps freed pages for seconds, which saves page faults. After a large delete they can be a third of a small
-// ceiling. The returned task releases them whenever more than three quarters of `ceiling_bytes` are resident.
+// ceiling. Once three quarters of `ceiling_bytes` are resident, the returned task makes each thread release what it
+// frees, so that the limit no longer depends on when the task runs.
 // Returns null if the program uses another allocator.
 std::unique_ptr<PeriodicTask> StartMemoryPurger(std::uint64_t ceiling_bytes);
 

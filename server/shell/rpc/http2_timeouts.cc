@@ -9,7 +9,6 @@
 #include "server/node/rpc/call_policy.h"
 #include "server/shell/rpc/http2_connection.h"
 #include "server/shell/rpc/http2_stream.h"
-#include "server/shell/rpc/port_memory.h"
 
 namespace lockstep::server::rpc {
 
@@ -50,14 +49,14 @@ void Http2Connection::EndIfUnread(Stream& stream, bool over_budget) {
     over_budget =
         stream.call->is_over_budget() || (over_budget && stream.counted > kSmallResponseBytes);
   }
-  const bool is_urgent = dependencies_.is_memory_overdrawn && stream.blocks_others();
-  const std::optional<absl::StatusCode> code = ReadTimeouts().Check(
-      {.idle = is_urgent ? (now_ - stream.unread_since) * kOverdrawnSpeedup
-                         : now_ - stream.last_progress,
-       .is_stream = stream.is_exchange(),
-       .is_over_budget = stream.finished && (over_budget || stream.is_page),
-       .blocks_others = stream.blocks_others(),
-       .is_repeatable = stream.call == nullptr || stream.call->is_repeatable()});
+  const std::optional<absl::StatusCode> code =
+      ReadTimeouts().Check({.idle = now_ - stream.last_progress,
+                            .is_stream = stream.is_exchange(),
+                            .is_over_budget = stream.finished && (over_budget || stream.is_page),
+                            .blocks_others = stream.blocks_others(),
+                            .is_repeatable = stream.call == nullptr || stream.call->is_repeatable(),
+                            .is_overdrawn = dependencies_.is_memory_overdrawn,
+                            .behind = now_ - stream.unread_since});
   if (!code) {
     return;
   }

@@ -232,10 +232,11 @@ void Port::Loop() {
     ServeAnonymous();
     options_.after_turn();  // writing may have unblocked waiting calls
     StartUploadTurns();
-    const Duration rest = draining_ || uploads_.has_waiting() || !verifying_.empty() ||
-                                  options_.memory->IsBorrowing(MemoryAccount::kLargeResponses)
-                              ? kPollTick
-                              : std::max(next_tick_ - now_, Duration{0});
+    const Duration rest =
+        draining_ || uploads_.has_waiting() || !verifying_.empty() ||
+                (options_.memory->has_limit() && options_.memory->LentToResponses() > 0)
+            ? kPollTick
+            : std::max(next_tick_ - now_, Duration{0});
     const int wait = unread_.empty() && scheduled_.empty() && anonymous_turns_.empty() && MaySleep()
                          ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
                          : 0;
@@ -253,8 +254,9 @@ void Port::Loop() {
         Admit(*found->second);
       }
     }
-    if (now_ >= next_tick_ || (now_ + tick_ >= next_tick_ + tick_ / kOverdrawnSpeedup &&
-                               IsMemoryOverdrawn(*options_.memory))) {
+    // While the ledger is overdrawn, the replica waits for the ticks.
+    if (now_ >= next_tick_ ||
+        (now_ + tick_ >= next_tick_ + tick_ / 10 && options_.memory->IsOverdrawn())) {
       next_tick_ = now_ + tick_;
       Tick();
     }

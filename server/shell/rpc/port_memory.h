@@ -22,15 +22,6 @@ inline bool HasMemoryForConnection(const MemoryLedger& ledger) {
          (ledger.Available(kAccount) > 0 || ledger.Excess() < ledger.bytes_max() / 32);
 }
 
-// Whether the data has grown far into memory that was lent to clients.
-inline bool IsMemoryOverdrawn(const MemoryLedger& ledger) {
-  return ledger.Excess() > ledger.bytes_max() / 8;
-}
-
-// Clients' timeouts then pass this much sooner, and their progress does not count: new keys can fill the rest of the
-// memory within seconds.
-inline constexpr std::int64_t kOverdrawnSpeedup = 10;
-
 inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
   return ledger.used(kAccount) < ledger.Attainable(kAccount) / 8 * 7;

@@ -32,7 +32,7 @@ int UnacknowledgedBytes(int connection) {
 }  // namespace
 
 void Port::Tick() {
-  dependencies_.is_memory_overdrawn = IsMemoryOverdrawn(*options_.memory);
+  dependencies_.is_memory_overdrawn = options_.memory->IsOverdrawn();
   // A longer keepalive interval also extends the time for which a client may not read.
   const Duration stall_timeout = std::max(
       kWriteStallTimeout, options_.keepalive_interval == Duration() ? kTimeoutWithoutPings

@@ -9,13 +9,13 @@ namespace {
 
 // These figures are those of docs/reference/memory.md.
 constexpr std::uint64_t kReturnedKeyBytes = 200;
-constexpr std::uint64_t kIndexedKeyBytes = 280;
+constexpr std::uint64_t kIndexedKeyBytes = 200;
 
 // A quarter of the limit must be attainable beside a small index, and a 64th always.
 std::uint64_t GuaranteedResponseBytes(const ModelStore& store, std::uint64_t memory_bytes) {
   std::uint64_t index_bytes = 0;
   for (const ModelStore::Change& change : store.changes()) {
-    index_bytes += kIndexedKeyBytes + 2 * change.key.size();
+    index_bytes += KeyMemoryOf(change.key.size());
   }
   return memory_bytes / (index_bytes < memory_bytes / 8 ? 4 : 64);
 }
@@ -66,6 +66,8 @@ struct MemoryNeed {
 };
 
 }  // namespace
+
+std::uint64_t KeyMemoryOf(std::uint64_t length) { return kIndexedKeyBytes + length * 9 / 4; }
 
 bool MayExceedMemory(const Request& request, const ModelStore& store, std::uint64_t memory_bytes) {
   if (memory_bytes == 0) {

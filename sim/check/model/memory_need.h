@@ -11,6 +11,9 @@
 
 namespace lockstep::sim {
 
+// The memory that the manual allows for a key of this length with one version.
+std::uint64_t KeyMemoryOf(std::uint64_t length);
+
 // Whether the request returns, sorts or copies more than a node with `memory_bytes` guarantees to it. 0: no limit.
 bool MayExceedMemory(const Request& request, const ModelStore& store, std::uint64_t memory_bytes);
 // The same for the events of one revision.

@@ -88,6 +88,7 @@ class FakeDisk final : public storage::Disk {
     return Nothing();
   }
   absl::StatusOr<storage::DefragmentResult> Defragment() override { return Nothing(); }
+  absl::StatusOr<std::unique_ptr<kv::Machine>> ReloadMachine() override { return Nothing(); }
   absl::Status ForgetParts() override { return absl::OkStatus(); }
   absl::StatusOr<raft::SnapshotPart> ReadPart(const PartWanted&) override { return Nothing(); }
   absl::StatusOr<raft::SpilledChunk> Spill(const raft::SpillJob&) override {

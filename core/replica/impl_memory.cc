@@ -1,0 +1,107 @@
+// Keeps a replica's data within its memory and its disk.
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+
+#include "core/replica/impl.h"
+
+namespace lockstep {
+namespace {
+
+// Ports end the calls that hold lent memory after a second. Should one fail to, its client must not stop the member.
+constexpr Duration kLentMemoryTimeout = Seconds(3);
+
+}  // namespace
+
+void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
+  const bool was_short = reserve_.is_short();
+  const bool log_was_short = reserve_.log_is_short();
+  disk_ = space;
+  checkpoints_.SetDiskSpace(space);
+  reserve_.Measured(checkpoints_.WithoutBacklog(space),
+                    node_.log().last_index().value - node_.log().base().index.value,
+                    node_.log().bytes(), machine_.store().history().live_bytes(),
+                    LastingIndexBytes());
+  if (reserve_.is_short() != was_short) {
+    Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
+         (space.log_free_bytes
+              ? std::to_string(*space.log_free_bytes) + " bytes are free in wal-dir; "
+              : "") +
+             std::to_string(space.free_bytes) + " bytes are free, and " +
+             std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
+             std::to_string(machine_.store().history().live_bytes()) + ", and its index " +
+             std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
+             " that memory-bytes-max allows it");
+  }
+  // Spilled entries take at most half of the free space, less the reserve.
+  const std::uint64_t unused = space.free_bytes / 2 + node_.spilled().bytes() / 2;
+  const kv::History& history = machine_.store().history();
+  node_.SetSpillSpace(unused - std::min(unused, config_.disk_reserve_bytes),
+                      history.live_bytes() + history.past_bytes());
+  using Shortage = raft::Shortage;
+  node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
+                    : reserve_.is_short()    ? Shortage::kQuota
+                                             : Shortage::kNone,
+                    now);
+  if (reserve_.log_is_short() || log_was_short) {
+    node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
+  }
+}
+
+Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
+  const std::uint64_t pending = growth_.Pending(node_, applied());
+  const std::uint64_t used = LastingIndexBytes();
+  const std::uint64_t max = config_.index_bytes_max;
+  if (max == 0 || used + pending + bytes <= max) {
+    return Fit::kYes;
+  }
+  if (pending != 0) {
+    return Fit::kUnknownUntilApplied;
+  }
+  if (used >= max && disk_) {
+    MeasureSpace(*disk_, node_.now());
+  }
+  // One command may cross the limit a little, so that the shortage is reported.
+  return used < max && used + bytes <= max + config_.memory_bytes_max / 32 ? Fit::kYes : Fit::kNo;
+}
+
+void Replica::Impl::CountMemory() {
+  const std::uint64_t index_bytes =
+      std::max(IndexBytes(), std::min(BytesOfBothIndexes(), config_.index_bytes_max));
+  data_memory_.Resize(index_bytes + machine_.session_reply_bytes() + watches_.bytes());
+  raft_memory_.Resize(BufferBytes() + machine_.cache().bytes());
+  // The responses of writes are returned only after their entries are applied.
+  if (!memory_.IsOverdrawn() || memory_.LentToResponses() <= reads_.ReservedForWrites()) {
+    lent_memory_deadline_ = {};
+  } else if (lent_memory_deadline_ == Instant()) {
+    lent_memory_deadline_ = node_.now() + kLentMemoryTimeout;
+  }
+}
+
+std::uint64_t Replica::Impl::BufferBytes() const {
+  constexpr std::uint64_t kEntryBytes = 128;
+  const raft::Log& log = node_.log();
+  // The backlog has its own copy of small values.
+  return log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
+         std::max(checkpoints_.backlog_bytes(), checkpoints_.copied_bytes()) +
+         checkpoints_.row_bytes() + checkpoints_.row_bytes_in_flight();
+}
+
+std::uint64_t Replica::Impl::CacheBytesMax() const {
+  const std::uint64_t limit = config_.memory_bytes_max;
+  if (limit == 0) {
+    return config_.cache_bytes;
+  }
+  if (checkpoints_.is_installing()) {
+    return 0;
+  }
+  // The cache may borrow half of what the data leaves unused.
+  const std::uint64_t share = MemoryLedger::DataShareOf(limit);
+  const std::uint64_t unused = share - std::min(share, data_memory_.bytes());
+  const std::uint64_t minimum = memory_.Minimum(MemoryAccount::kRaft);
+  const std::uint64_t own = std::min(limit / 16, minimum - std::min(minimum, BufferBytes()));
+  return std::min(config_.cache_bytes, own + (memory_.is_short() ? 0 : unused / 2));
+}
+
+}  // namespace lockstep
