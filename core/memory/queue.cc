@@ -98,7 +98,12 @@ std::uint64_t MemoryQueue::BytesOf(const Lane& lane) const {
 }
 
 std::uint64_t MemoryQueue::CountedBytesOf(std::uint64_t client) const {
-  return std::min(BytesOf({client, false}) + BytesOf({client, true}), half());
+  std::uint64_t bytes = 0;
+  for (auto each = bytes_of_.lower_bound({.client = client});
+       each != bytes_of_.end() && each->first.client == client; ++each) {
+    bytes += each->second;
+  }
+  return std::min(bytes, half());
 }
 
 bool MemoryQueue::Fits(const Lane& lane, std::uint64_t bytes) const {

@@ -25,7 +25,8 @@ class MemoryQueue {
   // Reads of one lane are admitted in order.
   struct Lane {
     std::uint64_t client = 0;
-    bool is_get = false;  // reads a single key
+    bool is_get = false;    // reads a single key
+    bool is_write = false;  // so that a write does not wait for all reads of its client
 
     auto operator<=>(const Lane&) const = default;
   };

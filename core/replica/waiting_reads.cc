@@ -65,7 +65,8 @@ MemoryQueue::Lane LaneOf(const AwaitsRead& awaited) {
   const Read& read = awaited.read;
   return {.client = awaited.client,
           .is_get = read.range ? read.range->keys.end.empty()
-                               : read.keys.size() == 1 || !awaited.returns_range};
+                               : read.keys.size() == 1 || !awaited.returns_range,
+          .is_write = awaited.reserves_result};
 }
 
 // Responses are encoded one at a time, so the program's overhead covers the copies of a moderate one.
@@ -220,7 +221,8 @@ bool WaitingReads::ReserveResponse(Request& request, kv::Transact& command,
       !writes_.insert(id).second) {
     return true;
   }
-  const MemoryQueue::Lane lane{.client = request.client, .is_get = !cost.returns_range};
+  const MemoryQueue::Lane lane{
+      .client = request.client, .is_get = !cost.returns_range, .is_write = true};
   const std::uint64_t memory = MemoryOfResult(request, cost.result_bytes);
   if (!cost.has_long_range && budget_.WouldAdmit(lane, memory)) {
     budget_.Reserve(id, lane, memory);

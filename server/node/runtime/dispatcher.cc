@@ -292,7 +292,8 @@ void Dispatcher::Publish(const Replica& replica) {
   auth_is_enabled_ = replica.may_require_auth();
   const bool is_short =
       memory_.is_short() || memory_.Available(MemoryAccount::kSmallResponses) < kLargeResponseBytes;
-  large_reads_.SetContended(is_short || replica.has_starved_read());
+  large_reads_.SetContended(is_short || replica.has_starved_read() ||
+                            scheduler_->has_blocking_write());
   other_responses_.SetContended(is_short && memory_.IsBorrowing(MemoryAccount::kSmallResponses));
   has_starved_watch_ = replica.has_starved_watch();
   has_queue_ = scheduler_->has_waiting();

@@ -226,18 +226,33 @@ Duration RequestScheduler::SampleInterval() const {
              : std::clamp(limits_.slow_request / 4, usual / 10, usual);
 }
 
+bool RequestScheduler::MoveToSecondShare(InFlight& request) {
+  if (queued_log_bytes_ != 0 && queued_log_bytes_ + request.cost.log_bytes > log_bytes_max_) {
+    return false;
+  }
+  request.queued_log_bytes = std::exchange(request.cost.log_bytes, 0);
+  total_.log_bytes -= request.queued_log_bytes;
+  queued_log_bytes_ += request.queued_log_bytes;
+  return true;
+}
+
 void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
   if (in_flight_.empty() ||
       now < std::max(phases_sampled_at_, in_flight_.begin()->second.started) + SampleInterval()) {
     return;
   }
   phases_sampled_at_ = now;
+  blocking_write_ = {};
   replica.VisitPending([this, now](RequestId id, RequestPhase phase) {
     if (const auto found = in_flight_.find(id); found != in_flight_.end()) {
       InFlight& request = found->second;
       request.Spend(phase, now);
       if (phase == RequestPhase::kQueue && !std::exchange(request.is_queued, true)) {
         total_.response_bytes -= request.cost.response_bytes;
+      }
+      if (phase == RequestPhase::kQueue && request.cost.log_bytes != 0 &&
+          !MoveToSecondShare(request)) {
+        blocking_write_ = id;
       }
     }
   });
@@ -256,6 +271,7 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   lane.reserved_bytes -= request.cost.response_bytes;
   total_.response_bytes -= request.is_queued ? 0 : request.cost.response_bytes;
   total_.log_bytes -= request.cost.log_bytes;
+  queued_log_bytes_ -= request.queued_log_bytes;
   Finished finished{.done = std::move(request.done), .hold = MemoryHold()};
   if (request.cost.response_bytes != 0) {
     // The estimate decays slowly, and never reaches 0.

@@ -58,6 +58,7 @@ class RequestScheduler {
 
   // Adds the time since the last sample to the current phase of each request in flight, if a sample is due.
   // A request that waits in the replica, as for the memory of a large response, stops delaying other lanes.
+  // Such a write moves its log bytes to a second share of the same size, which bounds the memory of those writes.
   void SamplePhases(const Replica& replica, Instant now);
 
   struct Finished {
@@ -72,6 +73,8 @@ class RequestScheduler {
 
   bool has_waiting() const { return !turns_.empty(); }
   bool has_in_flight() const { return !in_flight_.empty(); }
+  // Whether a write waited for memory at the last sample, and did not fit the second share. It delays other writes.
+  bool has_blocking_write() const { return in_flight_.contains(blocking_write_); }
 
  private:
   struct Lane {
@@ -101,6 +104,7 @@ class RequestScheduler {
     RequestRecord* trace = nullptr;
     Instant arrived = {};
     bool is_queued = false;  // in the replica; its reservation no longer counts in total_
+    std::uint64_t queued_log_bytes = 0;  // moved from `cost`
 
     void Spend(RequestPhase phase, Instant now) const {
       if (trace != nullptr) {
@@ -115,6 +119,8 @@ class RequestScheduler {
   Cost CostOf(const ClientRequest& request, const Lane& lane) const;
   bool FitsLane(const Cost& cost, const Lane& lane) const;
   bool FitsLog(const Cost& cost) const;
+  // Returns false if the second share is full.
+  bool MoveToSecondShare(InFlight& request);
   // A quarter of the scheduler's half. The replica has the other half, for large reads.
   std::uint64_t lane_bytes_max() const { return limits_.response_bytes_max / 8; }
 
@@ -130,7 +136,9 @@ class RequestScheduler {
   Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one
   std::map<RequestId, InFlight> in_flight_;
   Instant phases_sampled_at_;
-  Cost total_;  // sum over in_flight_
+  Cost total_;                          // sum over in_flight_
+  std::uint64_t queued_log_bytes_ = 0;  // likewise
+  RequestId blocking_write_;
 };
 
 }  // namespace lockstep::server

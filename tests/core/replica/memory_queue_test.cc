@@ -35,6 +35,19 @@ TEST_F(MemoryQueueTest, OneGetAtATimePassesTheListsOfItsClient) {
   EXPECT_EQ(Next(), std::nullopt);
 }
 
+TEST_F(MemoryQueueTest, AWriteTakesTurnsWithTheListsOfItsClient) {
+  ASSERT_TRUE(Admit(1, {.client = 1}, 600));
+  ASSERT_FALSE(Admit(2, {.client = 1}, 600));
+  ASSERT_FALSE(Admit(3, {.client = 1}, 600));
+  ASSERT_FALSE(Admit(4, {.client = 1, .is_write = true}, 600));
+  EXPECT_TRUE(budget_.has_starved_lane());
+  budget_.Release({1});
+  EXPECT_EQ(Next(), RequestId{2});
+  budget_.Release({2});
+  EXPECT_EQ(Next(), RequestId{4});
+  EXPECT_EQ(Next(), std::nullopt);
+}
+
 TEST_F(MemoryQueueTest, AGetPassesTheListsOfAnyNumberOfClients) {
   for (std::uint64_t client = 1; client <= 20; ++client) {
     Admit(client, {.client = client}, 250);
