@@ -83,8 +83,8 @@ absl::StatusOr<std::optional<std::string>> ReadDivergence(FileSystem& files,
   if (!exists) {
     return std::nullopt;
   }
-  // The file counts even if the reason in it cannot be read.
-  std::string reason = ReadFile(files, path).value_or("diverged from the other members");
+  // The reason decides whether the node may repair itself, so it must not be guessed.
+  LOCKSTEP_ASSIGN_OR_RETURN(std::string reason, ReadFile(files, path));
   std::replace(reason.begin(), reason.end(), '\n', ' ');
   return reason;
 }

@@ -202,9 +202,13 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
   }
   const std::string marker =
       absl::StrCat("only a copy of the data of the node at ", self->peer_address);
+  const auto divergence = ReadDivergence(files, directory);
+  if (!divergence.ok()) {
+    return DataFailure(divergence.status());
+  }
   // Record the finding, because the member may be down at a later start.
   absl::Status marked;
-  if (ReadDivergence(files, directory).value_or(std::nullopt) != marker) {
+  if (*divergence != marker) {
     if (!RunsElsewhere(launcher, settings, *known)) {
       return std::nullopt;
     }
@@ -319,8 +323,11 @@ std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings) {
 std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings) {
   FileSystem& files = launcher.host().files;
   const std::filesystem::path directory = settings.data_dir;
-  if (!RejoinsAutomatically(settings) &&
-      ReadDivergence(files, directory).value_or(std::nullopt) == kRejectedBootstrap) {
+  const auto divergence = ReadDivergence(files, directory);
+  if (!divergence.ok()) {
+    return DataFailure(divergence.status());
+  }
+  if (!RejoinsAutomatically(settings) && *divergence == kRejectedBootstrap) {
     return ReportExpulsion(launcher, settings,
                            "the cluster rejected this node at an earlier start");
   }
