@@ -38,7 +38,7 @@ NetworkSettings NetworkSettingsOf(const Settings& settings) {
           .queue_bytes = number(settings.link_queue_bytes),
           .reports_losses = settings.reports_losses != 0,
           .reports_immediately = settings.reports_losses == 2,
-          .reset_permille = settings.reports_losses == 0 ? 0 : number(settings.reset_permille)};
+          .reset_permille = number(settings.reset_permille)};
 }
 
 Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients,

@@ -190,7 +190,7 @@ const std::vector<SettingField>& SettingFields() {
        "1: senders learn of lost messages; 2: also immediately, while the link is cut.",
        &Settings::reports_losses, 0, 2},
       {"reset_permille",
-       "Messages that arrive, although their sender learns of a broken connection. Only with "
+       "Messages that arrive, although their sender learns of a broken connection. Needs "
        "tells_losses.",
        &Settings::reset_permille, 0, 1000},
       {"disk_min_us", "The minimum duration of a write.", &Settings::disk_min_us, 0, kHour},

@@ -527,6 +527,9 @@ std::string Validate(const Plan& plan) {
   if (std::string wrong = ValidateSaturation(plan.settings); !wrong.empty()) {
     return wrong;
   }
+  if (plan.settings.reset_permille != 0 && plan.settings.reports_losses == 0) {
+    return "reset_permille needs tells_losses";
+  }
   if (!storage::IsPageSize(static_cast<std::uint64_t>(plan.settings.page_bytes))) {
     return "page_bytes is not a power of two";
   }

@@ -415,7 +415,10 @@ void CorrelateFaults(Random random, Draft& plan) {
   plan.faults.insert(plan.faults.end(), copies.begin(), copies.end());
 }
 
-Plan SortedByTime(Plan plan) {
+Plan Finalized(Plan plan) {
+  if (plan.settings.reports_losses == 0) {  // known only after the focus and the scenarios
+    plan.settings.reset_permille = 0;
+  }
   std::ranges::stable_sort(plan.faults, {}, &Fault::at);
   std::ranges::stable_sort(plan.operations, {}, &PlannedOperation::at);
   return plan;
@@ -444,7 +447,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
   }
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
   if (is_focused) {
-    return SortedByTime(std::move(static_cast<Plan&>(plan)));
+    return Finalized(std::move(static_cast<Plan&>(plan)));
   }
   Random rate = parent.Child(kOperations).Child(2);
   AddOperations(parent,
@@ -489,7 +492,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
     AddCounters(parent.Child(kApplication), plan);
     KeepMinorityFaulty(parent.Child(kFaultyMinority), plan);
   }
-  return SortedByTime(std::move(static_cast<Plan&>(plan)));
+  return Finalized(std::move(static_cast<Plan&>(plan)));
 }
 
 }  // namespace

@@ -21,6 +21,14 @@ std::string ErrorOf(const std::string& text) {
   return error;
 }
 
+TEST(PlanTest, ResetsNeedReportsOfLosses) {
+  const std::string text = "lockstep-plan 1\nset reset_permille 5\n";
+  std::string error;
+  EXPECT_FALSE(ReadPlan(text, &error).has_value());
+  EXPECT_NE(error.find("reset_permille needs tells_losses"), std::string::npos) << error;
+  EXPECT_TRUE(ReadPlan(text + "set tells_losses 1\n", &error).has_value()) << error;
+}
+
 TEST(PlanTest, EverySeedDrawsAValidPlanThatItsTextGivesBack) {
   for (std::uint64_t seed = 0; seed < 300; ++seed) {
     const Plan plan = DrawPlan(seed);
