@@ -155,4 +155,29 @@ void CompeteForLastMemory(const Contest& contest, std::int64_t free_bytes) {
   client.Retry("KV/Range", list, ElectionTimeouts(contest, std::int64_t{3} * kPausedContestants));
 }
 
+void DeleteBesidePausedWatchers(const Contest& contest) {
+  ContestCalls paused = OpenPausedCalls(contest, "Watch/Watch",
+                                        PrefixWatchRequest(contest.prefix, /*with_previous=*/true),
+                                        3 * kPausedContestants);
+  LoadClient client = contest.connect(false);
+  pb::PutRequest put;
+  put.set_key(contest.prefix);
+  put.mutable_value()->assign(static_cast<std::size_t>(contest.settings.saturated_value_bytes),
+                              'x');
+  client.Call("KV/Put", put);
+  pb::DeleteRangeRequest removal;
+  client.Call("KV/DeleteRange", *SetPrefix(contest.prefix, &removal));
+  while (!paused.empty()) {
+    paused.pop_back();
+    const Instant began = client.process().Now();
+    CompactAllHistory(client);
+    if (const Duration wait = client.process().Now() - began; wait > ElectionTimeouts(contest, 2)) {
+      throw Violation(
+          "fairness",
+          absl::StrCat("a put and a compaction took ", wait.ns / 1'000'000, " ms beside ",
+                       paused.size(), " paused watchers, more than two election timeouts"));
+    }
+  }
+}
+
 }  // namespace lockstep::sim

@@ -24,6 +24,9 @@ void CompeteWithGreedyClients(const Contest& contest);
 void CompeteWithPausedClients(const Contest& contest);
 // Paused clients with small responses take the memory that the data leaves. Another client must get a list of that size.
 void CompeteForLastMemory(const Contest& contest, std::int64_t free_bytes);
+// Paused watchers of the prefix fall behind a delete of all its keys, and leave one by one. No write or compaction may
+// wait for those that stay.
+void DeleteBesidePausedWatchers(const Contest& contest);
 
 }  // namespace lockstep::sim
 

@@ -20,16 +20,6 @@ constexpr char kLoadPrefix[] = "~load/";
 constexpr char kBulkPrefix[] = "~bulk/";
 constexpr std::size_t kBulkValueBytes = 64 << 10;
 
-void CompactAllHistory(LoadClient& client) {
-  pb::PutRequest put;  // a compaction keeps the deletes of its own revision
-  put.set_key(kVisitPrefix);
-  pb::PutResponse response;
-  client.Call("KV/Put", put, &response);
-  pb::CompactionRequest compaction;
-  compaction.set_revision(response.header().revision());
-  client.Try("KV/Compact", compaction);  // the leader may have been quicker
-}
-
 }  // namespace
 
 Load::Load(const Settings& settings, Scheduler& scheduler, RpcNetwork& network,
@@ -331,6 +321,17 @@ void Load::StartSteadyWrites(const std::string& member, Duration interval) {
   });
 }
 
+void Load::StartBurst(const std::string& member, std::int64_t count, std::int64_t bytes) {
+  StartScript(member, [this, count, bytes](LoadClient& client) {
+    for (std::int64_t i = 0; i < count; ++i) {
+      pb::PutRequest put;
+      put.set_key(absl::StrCat(kLoadPrefix, i));
+      put.set_value(RandomValue(random_, {.saturated_value_bytes = bytes}));
+      client.Call("KV/Put", put);
+    }
+  });
+}
+
 // A request whose effect does not fit the memory may be refused.
 void Load::StartBulkRequests() {
   Start([this, client = Connect(members_.front())]() mutable {
@@ -386,7 +387,11 @@ void Load::StartCleanup() {
 }
 
 void Load::StartDeletingAll() {
-  StartScript(members_.front(), [](LoadClient& client) {
+  Start([this] {
+    // Only some keys are watched, because loading all values would fill the caches just before memory is measured.
+    DeleteBesidePausedWatchers({settings_, absl::StrCat(kLoadPrefix, 4),
+                                std::bind_front(&Load::Connect, this, members_.front())});
+    LoadClient client = Connect(members_.front());
     pb::DeleteRangeRequest removal;
     client.Call("KV/DeleteRange", *SetPrefix("~", &removal));
     CompactAllHistory(client);

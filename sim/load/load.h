@@ -41,6 +41,8 @@ class Load {
   void StartContests();
   // Overwrites one of a few keys through `member` in each `interval`, and compacts after every kPutsPerCompaction.
   void StartSteadyWrites(const std::string& member, Duration interval);
+  // Writes `count` values of `bytes` through `member`, one after the other.
+  void StartBurst(const std::string& member, std::int64_t count, std::int64_t bytes);
   // Sends small requests that each affect all of Settings::bulk_keys.
   void StartBulkRequests();
   // See Settings::filling_key_bytes.

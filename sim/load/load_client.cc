@@ -116,4 +116,14 @@ std::string RandomValue(Random& random, const Settings& settings) {
   return value;
 }
 
+void CompactAllHistory(LoadClient& client) {
+  etcdserverpb::PutRequest put;  // a compaction keeps the deletes of its own revision
+  put.set_key(kVisitPrefix);
+  etcdserverpb::PutResponse response;
+  client.Call("KV/Put", put, &response);
+  etcdserverpb::CompactionRequest compaction;
+  compaction.set_revision(response.header().revision());
+  client.Try("KV/Compact", compaction);  // the leader may have been quicker
+}
+
 }  // namespace lockstep::sim

@@ -72,6 +72,8 @@ etcdserverpb::TxnRequest WritingListRequest(const std::string& prefix);
 etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool with_previous);
 // Returns a value of the saturated phase. It cannot be compressed.
 std::string RandomValue(Random& random, const Settings& settings);
+// Writes a key, and compacts the history up to that write.
+void CompactAllHistory(LoadClient& client);
 
 }  // namespace lockstep::sim
 

@@ -120,6 +120,10 @@ void Saturation::Run() {
     load_.StartExhaustingMemory();
     AwaitClients();
   }
+  if (settings_.writers != 0 && settings_.memory_bytes != 0 &&
+      settings_.disk_bytes_per_second != 0) {
+    CheckBurst();
+  }
   if (settings_.fills_disk != 0) {
     CheckLeaderIsStable();
     load_.StartExhaustingDisk();
@@ -440,6 +444,41 @@ void Saturation::CheckCatchUp() {
     }
   }
   AwaitClients();
+}
+
+void Saturation::CheckBurst() {
+  constexpr std::int64_t kPuts = 5;
+  CheckLeaderIsStable();
+  SimNode& leader = world_.node(world_.Leader());
+  const ReplicaConfig& config = leader.config();
+  const auto bytes = static_cast<std::int64_t>(
+      std::min(config.backlog_bytes_max / (kPuts + 2), config.limits.value_bytes_max));
+  const auto write = [&] {
+    const SimTime began = world_.now();
+    load_.StartBurst(leader.addresses().client.ToString(), kPuts, bytes);
+    AwaitClients();
+    return world_.now() - began;
+  };
+  // Writes are paced by the previous checkpoint, which now and then waits for maintenance. So the best attempt counts.
+  constexpr std::int64_t kAttempts = 5;
+  for (std::int64_t attempt = 1;; ++attempt) {
+    RunFor(election_timeout_ * attempt / 2);
+    const Duration usual =
+        std::max(write(), TimePerPut() * (kPuts * bytes / settings_.saturated_value_bytes));
+    RunFor(usual * 2);
+    const SimTime end = world_.now() + std::min(usual * 4, config.raft.disk_stall_timeout / 2);
+    leader.machine().latency.StallState(end);
+    const Duration took = write();
+    world_.RunUntil(std::max(end, world_.now()) + usual);
+    if (took <= usual * 3) {
+      return;
+    }
+    if (attempt == kAttempts) {
+      Fail("throughput", leader, "took ", took.ns / 1'000'000, " ms for ", kPuts,
+           " puts during a slow checkpoint, but they fit its backlog, and otherwise take ",
+           usual.ns / 1'000'000, " ms");
+    }
+  }
 }
 
 void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
