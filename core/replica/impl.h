@@ -287,7 +287,7 @@ class Replica::Impl {
   void MeasureSpace(DiskSpace space, Instant now);
   void CountMemory();
   // Whether the data must not grow until slow clients have returned memory.
-  bool AwaitsLentMemory() const { return node_.now() < lent_memory_deadline_; }
+  bool AwaitsLentMemory() const { return lent_memory_deadline_ && node_.now() < *lent_memory_deadline_; }
   // Whether the log must not grow until more of it is applied.
   bool LogOutrunsApplying() const {
     return is_applying() && memory_.has_limit() &&
@@ -483,7 +483,7 @@ class Replica::Impl {
   DigestExchange digests_;  // compares hashes of the data with peers, to detect divergence
   Checkpoints checkpoints_;
   IndexGrowth growth_;
-  Instant lent_memory_deadline_;  // 0 unless the ledger is overdrawn
+  std::optional<Instant> lent_memory_deadline_;  // set while the ledger is overdrawn
   // The snapshot that is being received.
   struct Incoming {
     std::uint64_t index_bytes = 0;                 // PartOutcome::index_bytes

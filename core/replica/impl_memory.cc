@@ -51,7 +51,7 @@ void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
 
 Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
   const std::uint64_t pending = growth_.Pending(node_, applied());
-  const std::uint64_t used = LastingIndexBytes();
+  const std::uint64_t used = IndexBytes();
   const std::uint64_t max = config_.index_bytes_max;
   if (max == 0 || used + pending + bytes <= max) {
     return Fit::kYes;
@@ -59,11 +59,14 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
   if (pending != 0) {
     return Fit::kUnknownUntilApplied;
   }
-  if (used >= max && disk_) {
-    MeasureSpace(*disk_, node_.now());
+  if (LastingIndexBytes() >= max) {
+    if (disk_) {
+      MeasureSpace(*disk_, node_.now());  // reports the shortage
+    }
+    return Fit::kNo;
   }
-  // One command may cross the limit a little, so that the shortage is reported.
-  return used < max && used + bytes <= max + config_.memory_bytes_max / 32 ? Fit::kYes : Fit::kNo;
+  // One command may cross the limit a little, or the index would never count as full.
+  return std::min(used, max) + bytes <= max + config_.memory_bytes_max / 32 ? Fit::kYes : Fit::kNo;
 }
 
 void Replica::Impl::CountMemory() {
@@ -73,8 +76,8 @@ void Replica::Impl::CountMemory() {
   raft_memory_.Resize(BufferBytes() + machine_.cache().bytes());
   // The responses of writes are returned only after their entries are applied.
   if (!memory_.IsOverdrawn() || memory_.LentToResponses() <= reads_.ReservedForWrites()) {
-    lent_memory_deadline_ = {};
-  } else if (lent_memory_deadline_ == Instant()) {
+    lent_memory_deadline_.reset();
+  } else if (!lent_memory_deadline_) {
     lent_memory_deadline_ = node_.now() + kLentMemoryTimeout;
   }
 }

@@ -220,7 +220,9 @@ namespace lockstep::sim {
   PROBE(kBuggified, "rare path taken at a buggify point") \
   PROBE(kWallClockStepped, "wall clock stepped") \
   PROBE(kLivenessPhaseBegan, "liveness phase") \
-  PROBE(kLivenessPhaseWithLastingFaults, "liveness phase beside lasting faults")
+  PROBE(kLivenessPhaseWithLastingFaults, "liveness phase beside lasting faults") \
+  PROBE(kDataUnloaded, "data unloaded for a snapshot") \
+  PROBE(kTombstonesPacked, "checkpoint with packed tombstones")
 // clang-format on
 
 #define LOCKSTEP_PROBE_ENUMERATOR(enumerator, name) enumerator,

@@ -146,6 +146,10 @@ class NodeProbes : public Checker {
       CountIf(received->part.offset != 0 && !has_stored_chunks_,
               Probe::kSnapshotResumedAfterRestart);
       has_stored_chunks_ = true;
+      CountIf(received->is_unloaded, Probe::kDataUnloaded);
+    } else if (const auto* checkpoint = std::get_if<Checkpoint>(&work.write)) {
+      const auto is_packed = [](const kv::Delta& delta) { return !delta.tombstones.empty(); };
+      CountIf(std::ranges::any_of(checkpoint->deltas, is_packed), Probe::kTombstonesPacked);
     }
   }
 

@@ -1,7 +1,9 @@
 #include "sim/load/exhaustion.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,13 +19,13 @@ namespace {
 
 constexpr char kFillingPrefix[] = "~full/";
 
-void ExhaustWatches(LoadClient& client, const Settings& settings) {
-  constexpr std::int64_t kWatchBytes = 1024;
+void ExhaustWatches(LoadClient& client, const Settings& settings, std::size_t key_bytes) {
+  const auto watch_bytes = static_cast<std::int64_t>(std::max<std::size_t>(1024, 2 * key_bytes));
   constexpr std::int64_t kBatch = 64;
   etcdserverpb::WatchRequest request;
-  request.mutable_create_request()->set_key(kFillingPrefix);
+  request.mutable_create_request()->set_key(kFillingPrefix + std::string(key_bytes, 'w'));
   const auto stream = client.Open("Watch/Watch", request);
-  for (std::int64_t watches = 0; watches * kWatchBytes < settings.memory_bytes / 4; ++watches) {
+  for (std::int64_t watches = 0; watches * watch_bytes < settings.memory_bytes / 4; ++watches) {
     for (std::int64_t i = 0; watches % kBatch == 0 && i < kBatch; ++i) {
       stream->Write(request.SerializeAsString());
     }
@@ -65,30 +67,65 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
   }
 }
 
+// Short keys take far more in the index than in the log, so all of them can be in the log before one is applied.
+void SendBurstOfKeys(const Contest& contest) {
+  LoadClient client = contest.connect(false);
+  std::vector<std::unique_ptr<net::CallStream>> calls;
+  for (std::uint64_t keys = 0; std::cmp_less(keys * KeyMemoryOf(0), contest.settings.memory_bytes / 8);) {
+    etcdserverpb::TxnRequest request;
+    for (int i = 0; i < 128; ++i) {
+      request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, keys++));
+    }
+    calls.push_back(client.Open("KV/Txn", request));
+  }
+  for (const auto& call : calls) {
+    call->Read(client.process().Now() + Seconds(30));
+  }
+}
+
 void ExhaustIndex(LoadClient& client, const Contest& contest) {
   const Settings& settings = contest.settings;
-  const std::int64_t key_memory = static_cast<std::int64_t>(
-      KeyMemoryOf(static_cast<std::uint64_t>(settings.filling_key_bytes) + 12));
+  const std::string padding(static_cast<std::size_t>(settings.filling_key_bytes), 'k');
+  const auto key_memory = static_cast<std::int64_t>(KeyMemoryOf(padding.size()));
+  const std::int64_t share = settings.memory_bytes / 16 * 9;
   std::int64_t keys = 0;
   net::CallStatus status;
-  bool has_competed = false;
-  while (status.ok() && keys * key_memory < settings.memory_bytes) {
-    if (keys * key_memory >= settings.memory_bytes / 3 && !std::exchange(has_competed, true)) {
-      CompeteForLastMemory(contest, settings.memory_bytes / 2 - keys * key_memory);
+  const auto fill_to = [&](std::int64_t bytes) {
+    while (status.ok() && keys * key_memory < bytes) {
+      etcdserverpb::TxnRequest request;
+      for (int i = 0; i < 16; ++i) {
+        request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, keys++, "/", padding));
+      }
+      status = client.Try("KV/Txn", request);
     }
-    etcdserverpb::TxnRequest request;
-    for (int i = 0; i < 16; ++i) {
-      std::string key = absl::StrCat(kFillingPrefix, keys++, "/");
-      key.append(static_cast<std::size_t>(settings.filling_key_bytes), 'k');
-      request.add_success()->mutable_request_put()->set_key(key);
-    }
-    status = client.Try("KV/Txn", request);
-  }
-  if (status.ok() || keys * key_memory < settings.memory_bytes / 3) {
+  };
+  fill_to(settings.memory_bytes / 3);
+  CompeteForLastMemory(contest, settings.memory_bytes / 2 - keys * key_memory);
+  // The index grows into the memory of an unread list.
+  etcdserverpb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
+  list.set_limit(settings.memory_bytes / 5 / settings.saturated_value_bytes);
+  const auto unread = contest.connect(true).Open("KV/Range", list);
+  fill_to(share - share / 16);
+  SendBurstOfKeys(contest);
+  fill_to(settings.memory_bytes);
+  if (status.ok() || keys * key_memory < share - share / 4) {
     throw Violation("machine-limits",
-                    absl::StrCat("keys may take half of the memory, but after ",
+                    absl::StrCat("keys may take 9/16 of the memory, but after ",
                                  keys * key_memory >> 10, " KiB of them, a write ",
                                  status.ok() ? "succeeded" : "failed: " + status.text));
+  }
+}
+
+}  // namespace
+
+void LogEmptyDeletes(LoadClient& client, const Settings& settings) {
+  constexpr std::int64_t kKeyBytes = 4000;
+  etcdserverpb::TxnRequest request;
+  for (int i = 0; i < 8; ++i) {
+    request.add_success()->mutable_request_delete_range()->set_key(kFillingPrefix + std::string(kKeyBytes, 'd'));
+  }
+  for (std::int64_t bytes = 0; bytes < settings.memory_bytes / 8; bytes += 8 * kKeyBytes) {
+    client.Call("KV/Txn", request);
   }
 }
 
@@ -101,15 +138,13 @@ void DeleteAndWriteAgain(LoadClient& client, const Settings& settings) {
   client.Call("KV/Put", put);
 }
 
-}  // namespace
-
 void ExhaustMemory(const Contest& contest) {
   const Settings& settings = contest.settings;
   LoadClient client = contest.connect(false);
-  ExhaustWatches(client, settings);
+  ExhaustWatches(client, settings, 0);
+  ExhaustWatches(client, settings, 4000);
   ExhaustSessions(client, settings);
   ExhaustIndex(client, contest);
-  DeleteAndWriteAgain(client, settings);
 }
 
 void ExhaustDisk(LoadClient& client, const Settings& settings, Random& random) {

@@ -7,10 +7,15 @@
 
 namespace lockstep::sim {
 
-// Adds watches, then sessions, and then keys. Throws Violation if a limit is missing, comes too early, or outlasts its cause.
+// Adds watches, then sessions, and then keys. Throws Violation if a limit is missing, or comes too early.
 // REQUIRES: contest.settings.memory_bytes != 0.
 void ExhaustMemory(const Contest& contest);
-// Likewise with values that cannot be compressed. REQUIRES: settings.disk_bytes != 0.
+// Logs more than a leader keeps in memory, with commands that a full store accepts.
+void LogEmptyDeletes(LoadClient& client, const Settings& settings);
+// Deletes those keys. Throws Violation if the limit outlasts its cause.
+void DeleteAndWriteAgain(LoadClient& client, const Settings& settings);
+// As ExhaustMemory() and DeleteAndWriteAgain(), with values that cannot be compressed.
+// REQUIRES: settings.disk_bytes != 0.
 void ExhaustDisk(LoadClient& client, const Settings& settings, Random& random);
 
 }  // namespace lockstep::sim

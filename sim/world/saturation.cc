@@ -13,6 +13,7 @@
 #include "sim/base/heap.h"
 #include "sim/check/checker.h"
 #include "sim/load/administration.h"
+#include "sim/load/exhaustion.h"
 #include "sim/world/liveness.h"
 #include "sim/world/world.h"
 #include "storage/state/value_file.h"
@@ -117,8 +118,7 @@ void Saturation::Run() {
     AwaitClients();
   }
   if (settings_.filling_key_bytes != 0 && settings_.memory_bytes != 0) {
-    load_.StartExhaustingMemory();
-    AwaitClients();
+    CheckFullIndex();
   }
   if (settings_.writers != 0 && settings_.memory_bytes != 0 &&
       settings_.disk_bytes_per_second != 0) {
@@ -479,6 +479,26 @@ void Saturation::CheckBurst() {
            usual.ns / 1'000'000, " ms");
     }
   }
+}
+
+void Saturation::CheckFullIndex() {
+  load_.StartExhaustingMemory();
+  AwaitClients();
+  const NodeId leader = world_.Leader();
+  if (settings_.spills_log != 2 && members_.size() >= 3) {
+    // A follower replaces its full index with a snapshot.
+    const NodeId absent = members_[members_.front() == leader ? 1 : 0];
+    FaultFreePeriod& fault_free = world_.node(leader).machine().world.fault_free;
+    fault_free.BeginDisturbance();
+    world_.node(absent).Crash();
+    RunFor(election_timeout_ * 3);
+    RunScript(leader, [this](LoadClient& client) { LogEmptyDeletes(client, settings_); });
+    world_.node(absent).Start();
+    RunFor(Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);
+    AwaitRecovery();
+    fault_free.EndDisturbance(world_.now());
+  }
+  RunScript(members_.front(), [this](LoadClient& client) { DeleteAndWriteAgain(client, settings_); });
 }
 
 void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {

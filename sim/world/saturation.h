@@ -55,6 +55,7 @@ class Saturation final : private NodeListener {
   // Returns its size, or 0.
   static std::size_t FindGrowingArray(const std::vector<Usage>& rounds);
   void CheckCatchUp();
+  void CheckFullIndex();
   // Writes that fit the backlog keep their throughput while a checkpoint is slow.
   void CheckBurst();
   // Deletes all data, after which each node must give back what it has taken.

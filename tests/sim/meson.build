@@ -39,7 +39,7 @@ sim_tests = {
     'workload/workloads_test.cc', 'world/world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults/faults_test.cc'],
-  'saturation' : ['world/saturation_test.cc'],
+  'saturation' : ['world/index_memory_test.cc', 'world/saturation_test.cc'],
   'fields' : ['plan/fields_test.cc'],
   'membership' : ['world/deployment_test.cc', 'world/membership_test.cc'],
   'api_coverage' : ['workload/api_coverage_test.cc'],

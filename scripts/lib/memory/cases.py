@@ -10,7 +10,7 @@ from typing import Awaitable, Callable, NamedTuple
 from harness import Cluster
 
 from . import loads, replication
-from .data import DELETED, EVENTS, LEASED, LISTED, LONG, MANY, REFILLED, ZEROS, Keys
+from .data import DELETED, EVENTS, LEASED, LISTED, LONG, MANY, REFILLED, TINY, ZEROS, Keys
 from .trial import SMALL_KEY, Trial, start_members
 
 RECOVERY_TIMEOUT_S = 20
@@ -74,7 +74,7 @@ async def together(trial: Trial) -> None:
 async def crowded_index(trial: Trial) -> None:
     async def fill_and_delete() -> None:
         await asyncio.sleep(5)
-        await replication.fill_index(trial)
+        trial.expect(not await trial.fill(TINY), 'the index did not fill')
         await replication.fill_again(trial)
 
     await trial.send(200 * [loads.SMALL_GET], concurrency=200)  # these connections are reused

@@ -37,6 +37,31 @@ class MachineLimitChecker : public Checker {
   static constexpr std::int64_t kMarginBytes = 4 << 20;
 };
 
+// On a small machine, the margin above is as large as the index. So the index is also checked by itself, from sizes that
+// CounterChecker recounts.
+class IndexLimitChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { previous_bytes_ = 0; }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const kv::History& history = node.replica().machine().store().history();
+    std::uint64_t bytes = history.reserved_bytes();
+    if (HasEvent(effects, raft::Event::Kind::kSnapshotInstalled)) {
+      bytes += previous_bytes_;  // both were in memory
+    }
+    previous_bytes_ = history.bytes();
+    // Its share, and the one command that may cross it.
+    if (const std::int64_t max = context_.settings.memory_bytes / 32 * 19; std::cmp_greater(bytes, max)) {
+      Fail("machine-limits", node, "needs ", bytes >> 10, " KiB for its keys, but they may take ", max >> 10);
+    }
+  }
+
+ private:
+  std::uint64_t previous_bytes_ = 0;
+};
+
 // A counter that has drifted stays wrong, so it is enough to recount now and then.
 class CounterChecker : public Checker {
  public:
@@ -143,6 +168,9 @@ class CounterChecker : public Checker {
 void Checkers::AddUsageCheckers() {
   AddToAll<MachineLimitChecker>();
   AddToEach<CounterChecker>();
+  if (context_.settings.memory_bytes != 0) {
+ AddToEach<IndexLimitChecker>();
+}
 }
 
 }  // namespace lockstep::sim

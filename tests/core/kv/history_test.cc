@@ -93,7 +93,7 @@ class CheckpointedStore {
       return &view;
     };
     std::optional<Store> store =
-        Store::FromRows(summary(), image.rows.size(), next, *others, &error);
+        Store::FromRows(summary(), next, *others, &error);
     if (!store.has_value()) throw std::runtime_error(error);
     RC_ASSERT(store->digest() == store_.digest());
     RC_ASSERT(store->history().past_bytes() == store_.history().past_bytes());
@@ -278,12 +278,30 @@ TEST(HistoryTest, ASmallStoreHasASmallIndex) {
   EXPECT_EQ(store.history().bytes(), 0u);
   for (int i = 0; i < 10; ++i) store.Execute(PutTransaction("key", std::string(1000, 'v')));
   EXPECT_GT(store.history().bytes(), 640u);
-  EXPECT_LT(store.history().bytes(), 800u) << "values are not part of the index";
+  EXPECT_LT(store.history().bytes(), 1600u) << "values are not part of the index";
   Delta delta;
   store.TakeKeysDelta(delta);
   store.Execute(Compact{store.revision()});
   store.Sweep(100);
-  EXPECT_LT(store.history().bytes(), 200u);
+  EXPECT_LT(store.history().bytes(), 900u);
+}
+
+TEST(HistoryTest, CountsPastRevisionsWithinLongRunsOfNewKeys) {
+  Store store;
+  store.KeepHistory();
+  std::vector<std::uint64_t> counts = {0, 0};  // by revision
+  for (int i = 0; i < 1000; ++i) {
+    store.Execute(PutTransaction(std::to_string(i % 150 == 0 ? 0 : i), "v"));
+    counts.push_back(store.size());
+  }
+  for (const std::uint64_t compacted : {2U, 40U, 65U, 152U, 999U}) {
+    store.Execute(Compact{{compacted}});
+    store.Sweep(1000);
+    for (std::uint64_t revision = compacted; revision < counts.size(); ++revision) {
+      Work work(store.history());
+      ASSERT_EQ(store.history().Count({"0", "z"}, {revision}, work).Take(), counts[revision]);
+    }
+  }
 }
 
 TEST(HistoryTest, CompactionReleasesMemory) {

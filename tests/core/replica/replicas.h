@@ -68,6 +68,21 @@ class Replicas {
     Deliver();
   }
 
+  // Keeps the next snapshot in flight until FinishInstallation().
+  void StallInstallation() { stalls_installation_ = true; }
+  const std::optional<ReceivedPart>& stalled_chunk() const { return stalled_chunk_; }
+  void FinishInstallation(std::uint64_t id, bool rejects) {
+    Member& member = members_.at(NodeId{id});
+    const ReceivedPart chunk = std::exchange(stalled_chunk_, std::nullopt).value();
+    stalls_installation_ = false;
+    PartOutcome outcome = rejects ? PartOutcome{"rejected", nullptr} : Install(chunk.part, member);
+    if (rejects && chunk.is_unloaded) {
+      outcome.reloaded = std::make_shared<kv::Machine>(*kv::Machine::FromImage(member.files.image));
+    }
+    member.replica->SnapshotPartStored(chunk.id, std::move(outcome), now_);
+    Collect(id);
+  }
+
   // Loads of values wait until FinishLoads().
   void StallLoads() { stalls_loads_ = true; }
   void FinishLoads(std::uint64_t id) {
@@ -251,7 +266,11 @@ class Replicas {
             member.stalled = *checkpoint;
           }
         } else if (const auto* received = std::get_if<ReceivedPart>(&write)) {
+          if (stalls_installation_) {
+            stalled_chunk_ = *received;
+          } else {
           member.replica->SnapshotPartStored(received->id, Install(received->part, member), now_);
+}
         }
       }
       has_lost_value_ = has_lost_value_ || effects.has_lost_value;
@@ -306,6 +325,8 @@ class Replicas {
   StepWork max_work_;
   std::uint64_t loads_ = 0;
   bool stalls_loads_ = false;
+  bool stalls_installation_ = false;
+  std::optional<ReceivedPart> stalled_chunk_;
   bool has_lost_value_ = false;
 };
 

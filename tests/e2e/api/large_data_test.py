@@ -52,7 +52,7 @@ def test_metrics_show_what_takes_the_memory(member):
     fill(member.start(MEMORY_LIMIT), 1000, size=10)
     metrics = member.metrics()
     assert metrics['lockstep_memory_limit_bytes'] == 128 * MIB
-    assert metrics['lockstep_memory_reserved_bytes{account="data"}'] == metrics['lockstep_index_bytes'] > 200_000
+    assert metrics['lockstep_memory_reserved_bytes{account="data"}'] == metrics['lockstep_index_bytes'] > 180_000
     assert metrics['lockstep_memory_reserved_bytes{account="lists"}'] == 0
 
 

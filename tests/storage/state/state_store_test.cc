@@ -12,6 +12,9 @@
 #include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "storage/sqlite/sqlite.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/format/tombstones.h"
+#include "storage/state/merged_delta.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 
@@ -282,6 +285,40 @@ std::string Rejected(StateFile& file, const raft::SnapshotPart& part) {
   const auto outcome = file.store().StorePart(part);
   EXPECT_TRUE(outcome.ok()) << outcome.status();
   return outcome.ok() ? outcome->rejected : "";
+}
+
+TEST(StateStoreTest, StoresPackedTombstonesAsTheirRows) {
+  // The rows of this revision carry into the IDs of the next.
+  std::vector<kv::Row> rows;
+  std::vector<kv::Delta> deltas(4);
+  for (std::uint32_t i = 0; i < 3000; ++i) {
+    const std::string key(1 + i % 200, 'k');
+    kv::KeyRowView tombstone;
+    tombstone.id = {{5}, kv::kRowSubMax - 1500 + i};
+    tombstone.key = key;
+    deltas[i / 1000].added.push_back(rows.emplace_back(kv::ToRow(tombstone)));
+  }
+  kv::PackTombstones(deltas[1]);
+  ASSERT_TRUE(deltas[1].added.empty());
+  deltas[3].removed = {rows[999].id, rows[1000].id};
+  rows.erase(rows.begin() + 999, rows.begin() + 1001);
+  StateFile file;
+  file.Apply(Join(deltas));
+  EXPECT_EQ(file.Reopen().rows, rows);
+}
+
+TEST(ReceivedPartsTest, LeaveTheDataToBeLoadedAgainIfTheyAreRejected) {
+  StateFile file;
+  const kv::Image before = SomeImage(1);
+  file.Install(before);
+  kv::Image wrong = SomeImage(2);
+  ++wrong.summary.digest;
+  for (const raft::SnapshotPart& part : SplitIntoParts(wrong, 1)) {
+    const PartOutcome outcome = file.store().StorePart(part).value();
+    EXPECT_EQ(outcome.rejected.empty(), part.next != 0);
+    EXPECT_EQ(outcome.index_bytes != 0, part.next != 0);
+  }
+  EXPECT_EQ(file.store().ReloadMachine().value()->summary(), before.summary);
 }
 
 TEST(ReceivedPartsTest, AreKeptBesideTheDataAcrossRestartsUntilTheLastMakesThemTheData) {

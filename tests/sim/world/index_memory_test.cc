@@ -1,0 +1,60 @@
+// Compares the memory that the index counts with what it allocates.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "core/kv/mvcc/store.h"
+#include "core/raft/membership.h"
+#include "sim/base/heap.h"
+
+namespace lockstep::sim {
+namespace {
+
+struct IndexShape {
+  const char* name;
+  std::uint64_t keys;
+  std::uint64_t versions;
+  std::size_t padding;
+  LeaseId lease;
+};
+
+TEST(IndexMemoryTest, CountsWhatItAllocates) {
+  if (!Heap::IsMeasurable()) {
+    GTEST_SKIP() << "needs tcmalloc or a sanitizer";
+  }
+  // Mostly the unused parts of the open segments.
+  constexpr std::uint64_t kFixedBytes = 2 * kv::kSegmentBytes + (128 << 10);
+  for (const IndexShape& shape : {IndexShape{"short", 100'000, 1, 0, {}}, IndexShape{"long", 20'000, 1, 500, {}},
+        IndexShape{"history", 1000, 200, 0, {}}, IndexShape{"leased", 100'000, 1, 0, {1}}}) {
+    Heap heap;
+    const HeapScope scope(&heap);
+    kv::Store store;
+    store.KeepHistory();
+    store.SetRules(raft::kRulesWithLargeRevisions);
+    store.Execute(kv::GrantLease{.lease = {1}, .time_to_live = Seconds(60)}, Index{1}, {});
+    for (std::uint64_t i = 0; i < shape.keys * shape.versions; ++i) {
+      const std::string key = std::to_string(i * 7919 % shape.keys) + std::string(shape.padding, 'k');
+      store.Execute(kv::Transaction{{}, {kv::Put{.key = key, .lease = shape.lease}}, {}});
+    }
+    const auto counted = [&store] { return store.history().bytes() + store.leases().bytes(); };
+    EXPECT_LE(heap.bytes(), counted() + kFixedBytes) << shape.name;
+    EXPECT_GE(heap.bytes(), counted() / 4 * 3) << shape.name;
+
+    const std::uint64_t reserved = store.history().reserved_bytes() + store.leases().bytes();
+    store.Execute(kv::Transaction{{}, {kv::DeleteRange{{"0", "z"}, true}}, {}});
+    EXPECT_LE(heap.peak_bytes(), reserved + kFixedBytes) << shape.name;
+
+    store.Execute(kv::Transaction{{}, {kv::Put{"a", ""}}, {}});
+    store.Execute(kv::Compact{store.revision()});
+    while (store.history().is_sweeping()) {
+      store.Sweep(2048);
+    }
+    EXPECT_LE(heap.bytes(), kFixedBytes) << shape.name;
+  }
+}
+
+}  // namespace
+}  // namespace lockstep::sim
