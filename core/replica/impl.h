@@ -287,7 +287,9 @@ class Replica::Impl {
   void MeasureSpace(DiskSpace space, Instant now);
   void CountMemory();
   // Whether the data must not grow until slow clients have returned memory.
-  bool AwaitsLentMemory() const { return lent_memory_deadline_ && node_.now() < *lent_memory_deadline_; }
+  bool AwaitsLentMemory() const {
+    return lent_memory_deadline_ && node_.now() < *lent_memory_deadline_;
+  }
   // Whether the log must not grow until more of it is applied.
   bool LogOutrunsApplying() const {
     return is_applying() && memory_.has_limit() &&

@@ -71,7 +71,8 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
 void SendBurstOfKeys(const Contest& contest) {
   LoadClient client = contest.connect(false);
   std::vector<std::unique_ptr<net::CallStream>> calls;
-  for (std::uint64_t keys = 0; std::cmp_less(keys * KeyMemoryOf(0), contest.settings.memory_bytes / 8);) {
+  for (std::uint64_t keys = 0;
+       std::cmp_less(keys * KeyMemoryOf(0), contest.settings.memory_bytes / 8);) {
     etcdserverpb::TxnRequest request;
     for (int i = 0; i < 128; ++i) {
       request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, keys++));
@@ -94,7 +95,8 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
     while (status.ok() && keys * key_memory < bytes) {
       etcdserverpb::TxnRequest request;
       for (int i = 0; i < 16; ++i) {
-        request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, keys++, "/", padding));
+        request.add_success()->mutable_request_put()->set_key(
+            absl::StrCat(kFillingPrefix, keys++, "/", padding));
       }
       status = client.Try("KV/Txn", request);
     }
@@ -122,7 +124,8 @@ void LogEmptyDeletes(LoadClient& client, const Settings& settings) {
   constexpr std::int64_t kKeyBytes = 4000;
   etcdserverpb::TxnRequest request;
   for (int i = 0; i < 8; ++i) {
-    request.add_success()->mutable_request_delete_range()->set_key(kFillingPrefix + std::string(kKeyBytes, 'd'));
+    request.add_success()->mutable_request_delete_range()->set_key(kFillingPrefix +
+                                                                   std::string(kKeyBytes, 'd'));
   }
   for (std::int64_t bytes = 0; bytes < settings.memory_bytes / 8; bytes += 8 * kKeyBytes) {
     client.Call("KV/Txn", request);

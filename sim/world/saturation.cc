@@ -498,7 +498,8 @@ void Saturation::CheckFullIndex() {
     AwaitRecovery();
     fault_free.EndDisturbance(world_.now());
   }
-  RunScript(members_.front(), [this](LoadClient& client) { DeleteAndWriteAgain(client, settings_); });
+  RunScript(members_.front(),
+            [this](LoadClient& client) { DeleteAndWriteAgain(client, settings_); });
 }
 
 void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {

@@ -53,8 +53,10 @@ class IndexLimitChecker : public Checker {
     }
     previous_bytes_ = history.bytes();
     // Its share, and the one command that may cross it.
-    if (const std::int64_t max = context_.settings.memory_bytes / 32 * 19; std::cmp_greater(bytes, max)) {
-      Fail("machine-limits", node, "needs ", bytes >> 10, " KiB for its keys, but they may take ", max >> 10);
+    if (const std::int64_t max = context_.settings.memory_bytes / 32 * 19;
+        std::cmp_greater(bytes, max)) {
+      Fail("machine-limits", node, "needs ", bytes >> 10, " KiB for its keys, but they may take ",
+           max >> 10);
     }
   }
 
@@ -169,8 +171,8 @@ void Checkers::AddUsageCheckers() {
   AddToAll<MachineLimitChecker>();
   AddToEach<CounterChecker>();
   if (context_.settings.memory_bytes != 0) {
- AddToEach<IndexLimitChecker>();
-}
+    AddToEach<IndexLimitChecker>();
+  }
 }
 
 }  // namespace lockstep::sim

@@ -92,8 +92,7 @@ class CheckpointedStore {
       ++row;
       return &view;
     };
-    std::optional<Store> store =
-        Store::FromRows(summary(), next, *others, &error);
+    std::optional<Store> store = Store::FromRows(summary(), next, *others, &error);
     if (!store.has_value()) throw std::runtime_error(error);
     RC_ASSERT(store->digest() == store_.digest());
     RC_ASSERT(store->history().past_bytes() == store_.history().past_bytes());

@@ -71,8 +71,8 @@ inline void Merge(const Delta& delta, Image* image) {
   std::map<std::uint64_t, Row> rows;
   for (Row& row : image->rows) rows.emplace(row.id, std::move(row));
   for (const PackedTombstones& packed : delta.tombstones) {
- for (const Row& row : UnpackTombstones(packed)) rows[row.id] = row;
-}
+    for (const Row& row : UnpackTombstones(packed)) rows[row.id] = row;
+  }
   for (const std::uint64_t id : delta.removed) rows.erase(id);
   for (const Row& row : delta.changed) rows[row.id] = row;
   for (const Row& row : WithValues(delta).added) rows[row.id] = row;

@@ -48,7 +48,8 @@ class FullIndexTest : public testing::Test {
     ASSERT_TRUE(cluster_.stalled_chunk().has_value());
   }
   RequestId ReadLocally() {
-    return cluster_.Submit(follower_, Read{.keys = {"a"}, .consistency = Consistency::kSerializable}, Seconds(30));
+    return cluster_.Submit(
+        follower_, Read{.keys = {"a"}, .consistency = Consistency::kSerializable}, Seconds(30));
   }
   std::string ValueOf(RequestId read) {
     return std::get<ReadResult>(cluster_.replies().at(read)).keys.at(0).value().value;
@@ -99,10 +100,13 @@ TEST_F(FullIndexTest, OneTransactionCannotExceedTheLimit) {
 TEST_F(FullIndexTest, DeletingAllKeysTakesOnlyTheReserve) {
   FillTo(kShare * 3 / 4);
   const MemoryLedger& ledger = cluster_.replica(follower_).memory();
-  const auto used = [&] { return ledger.used(MemoryAccount::kData) + ledger.used(MemoryAccount::kRaft); };
+  const auto used = [&] {
+    return ledger.used(MemoryAccount::kData) + ledger.used(MemoryAccount::kRaft);
+  };
   const std::uint64_t before = used();
   cluster_.StallCheckpoints(follower_);
-  cluster_.Call(leader_, kv::Transact{.transaction = {{}, {kv::DeleteRange{{"k", "l"}, true}}, {}}});
+  cluster_.Call(leader_,
+                kv::Transact{.transaction = {{}, {kv::DeleteRange{{"k", "l"}, true}}, {}}});
   cluster_.Run(Seconds(1));
   EXPECT_EQ(follower().key_count(), 0U);
   EXPECT_LT(used(), before + kLimit / 8);  // the last batch is not packed

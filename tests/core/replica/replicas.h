@@ -269,8 +269,8 @@ class Replicas {
           if (stalls_installation_) {
             stalled_chunk_ = *received;
           } else {
-          member.replica->SnapshotPartStored(received->id, Install(received->part, member), now_);
-}
+            member.replica->SnapshotPartStored(received->id, Install(received->part, member), now_);
+          }
         }
       }
       has_lost_value_ = has_lost_value_ || effects.has_lost_value;

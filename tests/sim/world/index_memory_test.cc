@@ -23,11 +23,12 @@ struct IndexShape {
 
 TEST(IndexMemoryTest, CountsWhatItAllocates) {
   if (!Heap::IsMeasurable()) {
-    GTEST_SKIP() << "needs tcmalloc or a sanitizer";
+    GTEST_SKIP() << "the allocator has no hooks";
   }
   // Mostly the unused parts of the open segments.
   constexpr std::uint64_t kFixedBytes = 2 * kv::kSegmentBytes + (128 << 10);
-  for (const IndexShape& shape : {IndexShape{"short", 100'000, 1, 0, {}}, IndexShape{"long", 20'000, 1, 500, {}},
+  for (const IndexShape& shape :
+       {IndexShape{"short", 100'000, 1, 0, {}}, IndexShape{"long", 20'000, 1, 500, {}},
         IndexShape{"history", 1000, 200, 0, {}}, IndexShape{"leased", 100'000, 1, 0, {1}}}) {
     Heap heap;
     const HeapScope scope(&heap);
@@ -36,7 +37,8 @@ TEST(IndexMemoryTest, CountsWhatItAllocates) {
     store.SetRules(raft::kRulesWithLargeRevisions);
     store.Execute(kv::GrantLease{.lease = {1}, .time_to_live = Seconds(60)}, Index{1}, {});
     for (std::uint64_t i = 0; i < shape.keys * shape.versions; ++i) {
-      const std::string key = std::to_string(i * 7919 % shape.keys) + std::string(shape.padding, 'k');
+      const std::string key =
+          std::to_string(i * 7919 % shape.keys) + std::string(shape.padding, 'k');
       store.Execute(kv::Transaction{{}, {kv::Put{.key = key, .lease = shape.lease}}, {}});
     }
     const auto counted = [&store] { return store.history().bytes() + store.leases().bytes(); };

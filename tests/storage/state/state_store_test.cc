@@ -9,11 +9,11 @@
 #include <thread>
 #include <vector>
 
+#include "core/kv/format/tables.h"
+#include "core/kv/format/tombstones.h"
 #include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "storage/sqlite/sqlite.h"
-#include "core/kv/format/tables.h"
-#include "core/kv/format/tombstones.h"
 #include "storage/state/merged_delta.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
