@@ -170,6 +170,8 @@ void SimDriver::Feed(ReplicaInput& input) {
     listeners_.Notify(NodeListener::kMessageHandled, &NodeListener::MessageHandled, *message);
   } else if (const auto* request = std::get_if<Request>(&input)) {
     listeners_.Notify(NodeListener::kRequestHandled, &NodeListener::RequestHandled, request->id);
+  } else if (const auto* lost = std::get_if<LostMessages>(&input)) {
+    listeners_.Notify(&NodeListener::LossReported, lost->peer);
   } else if (const auto* refused = std::get_if<RefusedConnection>(&input)) {
     listeners_.Notify(&NodeListener::ConnectionRefused, refused->peer);
   } else if (const auto* space = std::get_if<DiskSpace>(&input); space && !was_applying) {

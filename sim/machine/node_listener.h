@@ -96,6 +96,8 @@ class NodeListener {
   virtual void MessageArrives(const SimNode&, const raft::Message&) { Ignore(kMessageArrives); }
   virtual void MessageHandled(const SimNode&, const raft::Message&) { Ignore(kMessageHandled); }
   virtual void MessageDone(const SimNode&, const raft::Message&) { Ignore(kMessageDone); }
+  // The replica was notified that messages to a peer may be lost.
+  virtual void LossReported(const SimNode&, NodeId /*peer*/) {}
   // The replica was notified that a peer refuses connections.
   virtual void ConnectionRefused(const SimNode&, NodeId /*peer*/) {}
   // Called before and after the replica handles a request.

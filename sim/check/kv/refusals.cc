@@ -214,6 +214,12 @@ class RefusalChecker : public Checker {
     }
   }
 
+  void LossReported(const SimNode&, NodeId peer) override {
+    if (peer == state_.leader) {
+      state_.disconnected = state_.step;
+    }
+  }
+
   void RequestCanceled(const SimNode&, RequestId id) override {
     if (const auto found = state_.pending.find(id); found != state_.pending.end()) {
       found->second.request.deadline = {};
@@ -315,6 +321,7 @@ class RefusalChecker : public Checker {
     std::uint64_t transferred = 0;
     std::uint64_t lacked_space = 0;
     std::uint64_t installed = 0;
+    std::uint64_t disconnected = 0;                 // from the leader, by a report of the network
     std::map<std::uint8_t, std::uint64_t> relayed;  // by ForwardReply::refusal
   };
 
@@ -400,7 +407,7 @@ class RefusalChecker : public Checker {
         // The leader's response may be lost, or be overtaken by the entry.
         const bool may_lose_response =
             may_forward && !(waits && std::holds_alternative<kv::RenewLease>(*command)) &&
-            (held(state_.leader_changed) || context_.settings.reports_losses != 0 ||
+            (held(state_.leader_changed) || held(state_.disconnected) ||
              was_relayed(RefusalKind()) ||
              raft.now() >= pending.arrived + ForwardingTimeout(raft.config()));
         return raft.now() >= pending.request.deadline || may_lose_response ||

@@ -10,7 +10,10 @@
 #include <utility>
 #include <variant>
 
+#include "core/kv/codec.h"
+#include "core/kv/command/payload.h"
 #include "core/kv/mvcc/history.h"
+#include "core/kv/mvcc/needed_values.h"
 #include "core/kv/mvcc/versions.h"
 #include "core/sizes.h"
 #include "core/watch.h"
@@ -129,6 +132,21 @@ class SizeChecker : public Checker {
               .checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index};
   }
 
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (const std::optional<kv::Command> command = CommandOf(request)) {
+      NoteCommand(node, *command, kv::EncodeCommand(*command, request.credentials).size());
+    }
+  }
+
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+      kv::Credentials credentials;
+      if (const auto command = kv::DecodeCommand(forward->command.view(), &credentials)) {
+        NoteCommand(node, *command, forward->command.size());
+      }
+    }
+  }
+
   void RequestHandled(const SimNode& node, RequestId) override {
     state_.requests_max = std::max(state_.requests_max, node.replica().pending_requests());
     state_.busy = node.now();
@@ -214,8 +232,7 @@ class SizeChecker : public Checker {
     CheckBound(
         node, "IDs of forwarded commands", forwards_seen,
         is_idle && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
-    const bool may_fill_log = uncommitted > 0 && raft.config().uncommitted_bytes_max <
-                                                     kCoreDefaults.raft.uncommitted_bytes_max;
+    const bool may_fill_log = held_forwards > 0 && uncommitted > 0 && IsLogFull(raft);
     CheckBound(
         node, "held forwarded commands", held_forwards,
         raft.role() != Role::kLeader || (node.driver().storing_state() == nullptr && !may_fill_log)
@@ -248,6 +265,27 @@ class SizeChecker : public Checker {
  private:
   bool IsInCluster(const SimNode& node) const {
     return !node.has_foreign_identity() && !judge_.promises_are_void();
+  }
+
+  // A command may enter the log uncompressed. One that copies values counts with the most that it could copy.
+  void NoteCommand(const SimNode& node, const kv::Command& command, std::uint64_t bytes) {
+    if (const auto* const transact = std::get_if<kv::Transact>(&command)) {
+      const std::uint64_t copies =
+          kv::CostOf(node.replica().machine().store(), transact->transaction).kept_values;
+      bytes += kv::PayloadOf(transact->transaction) +
+               (copies > 1 ? copies * node.config().limits.request_bytes_max : 0);
+    }
+    state_.command_bytes_max = std::max(state_.command_bytes_max, bytes);
+  }
+
+  // Whether the uncommitted entries leave no space for the largest command that has arrived.
+  bool IsLogFull(const raft::Node& raft) const {
+    std::uint64_t bytes = state_.command_bytes_max;
+    for (Index index = raft.commit_index().Next(); index <= raft.log().last_index();
+         index = index.Next()) {
+      bytes += raft.log().At(index).payload.size();
+    }
+    return bytes > raft.config().uncommitted_bytes_max;
   }
 
   // Below the compaction revision, a finished compaction keeps only the versions that were current at that revision.
@@ -313,6 +351,7 @@ class SizeChecker : public Checker {
     Revision compacted = {};  // the last compaction that was checked
     Index match_before_input = {};
     DueCompaction compaction = {};
+    std::uint64_t command_bytes_max = 64;  // at first, for the leader's own commands
   };
 
   State state_;
