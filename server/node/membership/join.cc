@@ -15,6 +15,7 @@
 #include "server/node/membership/bootstrap.h"
 #include "server/node/membership/initial_cluster.h"
 #include "server/node/membership/join_client.h"
+#include "storage/log/spill_store.h"
 #include "storage/node_store.h"
 #include "storage/status.h"
 
@@ -186,6 +187,7 @@ class Joiner {
                      ", moved here because of\n", record_.corruption, "\n")));
     LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names,
                               DatabaseFileNames(files_, directory_));
+    names.push_back(absl::StrCat("state.db", storage::kSpillSuffix));  // a crash may have left it
     names.push_back(kDivergedName);  // last, because it marks the other files as diverged
     return MoveFiles(files_, names, directory_, aside);
   }
