@@ -96,6 +96,12 @@ void BlockCursor::Seek(std::uint64_t row_id) {
   select_.Bind(1, StoredBlockId(row_id));
 }
 
+void BlockCursor::Release() {
+  Stop();
+  const auto release = []<class... Buffer>(Buffer&... buffers) { (Buffer().swap(buffers), ...); };
+  release(index_, frames_, values_, has_own_frame_, rows_, deleted_);
+}
+
 absl::StatusOr<bool> BlockCursor::Next() {
   rows_.clear();
   LOCKSTEP_ASSIGN_OR_RETURN(const bool more, select_.Step());

@@ -80,6 +80,8 @@ class BlockCursor {
   absl::Status ReadValues();
   // Stops the iteration and releases its lock. The current block stays readable.
   void Stop() { select_.Reset(); }
+  // Like Stop(), but also frees the buffers, which have the size of the largest block so far.
+  void Release();
 
   std::uint64_t id() const { return id_; }
   // Returns the number of the block's value file, or 0.

@@ -15,8 +15,8 @@ ValueReader::ValueReader(const Connection& connection,
 
 absl::StatusOr<std::vector<Bytes>> ValueReader::Read(std::span<const std::uint64_t> rows) {
   absl::StatusOr<std::vector<Bytes>> values = TryRead(rows);
-  a_.Stop();
-  b_.Stop();
+  a_.Release();
+  b_.Release();
   select_side_.Reset();
   return values;
 }
