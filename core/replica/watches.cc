@@ -180,6 +180,11 @@ std::vector<WatchResponse> Watches::TakeResponses() {
   return std::exchange(responses_, {});
 }
 
+std::size_t Watches::stream_count() const {
+  const auto is_new = [this](const auto& each) { return !streams_.contains(each.first); };
+  return streams_.size() + static_cast<std::size_t>(std::ranges::count_if(held_, is_new));
+}
+
 bool Watches::has_starved_watch() const {
   return std::ranges::any_of(awaiting_memory_, [this](const auto& each) {
     const Stream& stream = *watches_.at(each.second)->stream;

@@ -70,7 +70,7 @@ class Watches {
   bool has_starved_watch() const;
   std::size_t size() const { return watches_.size(); }
   std::uint64_t bytes() const { return bytes_; }  // the memory of the watches, without their events
-  std::size_t stream_count() const { return streams_.size() + held_.size(); }
+  std::size_t stream_count() const;
 
  private:
   struct Stream;

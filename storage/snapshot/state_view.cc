@@ -29,7 +29,9 @@ absl::Status StateView::Close() {
   }
   number_ = 0;
   rows_ = RowReader();  // closes its value file
-  return connection_->Execute("COMMIT");
+  LOCKSTEP_RETURN_IF_ERROR(connection_->Execute("COMMIT"));
+  return connection_->Execute(
+      "PRAGMA shrink_memory");  // its pages would stay until the next transfer
 }
 
 absl::Status StateView::Begin(std::uint64_t number) {

@@ -77,13 +77,18 @@ struct WatchResponseChecker::Context {
   std::uint64_t memory_bytes;
   const std::map<WatchStreamId, Stream>& streams;
 
-  // A node guarantees a watch for each 32 KiB of its memory.
-  bool HasManyWatches() const {
-    std::uint64_t watches = 0;
+  // A node guarantees 1/32 of its memory to watches, with the sizes of the manual.
+  bool HasManyWatches(const CreateWatch& added) const {
+    const auto bytes_of = [](const kv::KeyRange& keys) {
+      return std::max<std::uint64_t>(1024, 512 + 3 * (keys.key.size() + keys.end.size()));
+    };
+    std::uint64_t bytes = bytes_of(added.keys);
     for (const auto& [id, each] : streams) {
-      watches += each.watches.size();
+      for (const auto& [watch_id, watch] : each.watches) {
+        bytes += bytes_of(watch.request.keys);
+      }
     }
-    return memory_bytes != 0 && watches >= memory_bytes >> 15;
+    return memory_bytes != 0 && bytes > memory_bytes / 32;
   }
   Violation Failure(Property property, WatchId watch, const std::string& text,
                     std::vector<Evidence> evidence = {}) const {
@@ -186,7 +191,7 @@ void WatchResponseChecker::Check(Stream& stream, const WatchRefused& body, const
            (body.reason == WatchRefused::Reason::kNoSuchRevision &&
             static_cast<std::int64_t>(request.start.value) < 0) ||
            (body.reason == WatchRefused::Reason::kTooMany &&
-            (stream.watches.size() >= 200'000 || context.HasManyWatches())) ||
+            (stream.watches.size() >= 200'000 || context.HasManyWatches(request))) ||
            (body.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(request.id)) ||
            (body.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
             end <= request.keys.key);

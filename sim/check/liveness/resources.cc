@@ -232,7 +232,8 @@ class SizeChecker : public Checker {
     CheckBound(
         node, "IDs of forwarded commands", forwards_seen,
         is_idle && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
-    const bool may_fill_log = held_forwards > 0 && uncommitted > 0 && IsLogFull(raft);
+    const bool may_fill_log =
+        held_forwards > 0 && ((uncommitted > 0 && IsLogFull(raft)) || MayFillIndex(node));
     CheckBound(
         node, "held forwarded commands", held_forwards,
         raft.role() != Role::kLeader || (node.driver().storing_state() == nullptr && !may_fill_log)
@@ -286,6 +287,15 @@ class SizeChecker : public Checker {
       bytes += raft.log().At(index).payload.size();
     }
     return bytes > raft.config().uncommitted_bytes_max;
+  }
+
+  // Whether entries are left to apply, and a log of this size could have enough keys to fill the index.
+  static bool MayFillIndex(const SimNode& node) {
+    const raft::Log& log = RaftOf(node).log();
+    const kv::Machine& machine = node.replica().machine();
+    const std::uint64_t max = node.config().index_bytes_max;
+    return max != 0 && machine.applied_index() < log.last_index() &&
+           machine.store().history().reserved_bytes() + 40 * log.bytes() > max;
   }
 
   // Below the compaction revision, a finished compaction keeps only the versions that were current at that revision.
