@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/memory/ledger.h"
 #include "sim/base/heap.h"
+#include "sim/base/heap_report.h"
 #include "sim/check/checker.h"
 #include "sim/load/administration.h"
 #include "sim/load/exhaustion.h"
@@ -46,25 +47,6 @@ std::uint64_t BytesInValueFiles(const Disk& disk) {
     bytes += storage::ValueFileNumber(name) ? disk.Content(name).size() : 0;
   }
   return bytes;
-}
-
-// Returns a sentence with the block sizes that take the most memory, as a clue to their owners.
-std::string DescribeLargestUses(const Heap& heap) {
-  std::map<std::size_t, std::uint64_t> counts;
-  for (const auto& generation : heap.CountBlocks()) {
-    for (const auto& [size, count] : generation) {
-      counts[size] += count;
-    }
-  }
-  std::vector<std::pair<std::size_t, std::uint64_t>> uses(counts.begin(), counts.end());
-  std::ranges::stable_sort(uses, std::greater(),
-                           [](const auto& use) { return use.first * use.second; });
-  uses.resize(std::min<std::size_t>(uses.size(), 6));
-  std::string text = ". Its largest uses of memory are";
-  for (const auto& [size, count] : uses) {
-    absl::StrAppend(&text, " ", count, "x", size);
-  }
-  return text + " bytes";
 }
 
 void CheckFairness(const char* client, const std::vector<std::uint64_t>& calls) {

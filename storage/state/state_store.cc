@@ -365,6 +365,8 @@ absl::Status StateStore::Impl::TryStartWriting() {
   LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("cell_size_check", "ON", "1"));
   // A log that one large transaction or a long view has blown up is cut back when it starts over.
   LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("journal_size_limit", "67108864", "67108864"));
+  // Most pages are written once, so half of the default cache is enough.
+  LOCKSTEP_RETURN_IF_ERROR(writer_->Execute("PRAGMA cache_size=-1000"));
   writer_->CountWalPages();
   statements_ = std::make_unique<Statements>(*writer_);
   statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));

@@ -156,7 +156,8 @@ absl::Status ValueFileReaders::TryRead(const Connection& state, const ValueExten
     // Otherwise SQLite rejects all of a truncated file, and a salvage loses its intact values too.
     LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA writable_schema=ON"));
     LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA cell_size_check=ON"));
-    LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA cache_size=4"));
+    // The first page, the root and a leaf.
+    LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA cache_size=3"));
     // SQLite has already allocated 20 pages in one block, which it frees only when the cache is empty.
     LOCKSTEP_RETURN_IF_ERROR(connection->Execute("PRAGMA shrink_memory"));
     Statement select =

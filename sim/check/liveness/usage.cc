@@ -7,6 +7,7 @@
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/versions.h"
 #include "sim/base/heap.h"
+#include "sim/base/heap_report.h"
 #include "sim/check/checker.h"
 
 namespace lockstep::sim {
@@ -23,7 +24,7 @@ class MachineLimitChecker : public Checker {
         std::cmp_greater(heap->peak_bytes(), settings.memory_bytes + kMarginBytes)) {
       Fail("machine-limits", node, "has allocated ", heap->peak_bytes() >> 10,
            " KiB, but its machine has ", settings.memory_bytes >> 10, " KiB, and a margin of ",
-           kMarginBytes >> 10);
+           kMarginBytes >> 10, DescribeLargestUses(*heap));
     }
     if (settings.open_files != 0 &&
         std::cmp_greater(node.disk().open_files(), settings.open_files)) {

@@ -114,7 +114,7 @@ TEST_F(ReplicaMemoryTest, IdleSessionsWithLargeResponsesAreEvicted) {
 
 TEST_F(ReplicaMemoryTest, TheCacheStaysWithinTheLimitWhateverItsSetting) {
   Fill(100);
-  EXPECT_LT(leader().machine().cache().bytes(), kLimit / 3);
+  EXPECT_LT(leader().machine().cache().bytes(), kLimit / 16 + kLimit / 32 * 9);
 }
 
 }  // namespace

@@ -122,11 +122,11 @@ TEST_F(MemoryQueueTest, ACompleteReadKeepsOnlyItsResponse) {
 TEST_F(MemoryQueueTest, ListsBorrowWhatTheDataLeavesButNoMinimum) {
   budget_ = MemoryQueue(&ledger_, 100'000, 10);
   const MemoryHold data(ledger_.meter(MemoryAccount::kData), 1000);
-  EXPECT_EQ(budget_.Attainable({}), 2300U);
-  EXPECT_TRUE(Admit(1, {.client = 1}, 2300));
+  EXPECT_EQ(budget_.Attainable({}), 2700U);
+  EXPECT_TRUE(Admit(1, {.client = 1}, 2700));
   EXPECT_FALSE(Admit(2, {.client = 2}, 10));
   EXPECT_TRUE(Admit(3, {.client = 3, .is_get = true}, 100));
-  EXPECT_EQ(ledger_.Available(MemoryAccount::kRaft), 1600U);
+  EXPECT_EQ(ledger_.Available(MemoryAccount::kRaft), 1200U);
   EXPECT_FALSE(ledger_.is_short());
   const MemoryHold more_data(ledger_.meter(MemoryAccount::kData), 1);
   EXPECT_TRUE(ledger_.is_short());

@@ -85,7 +85,7 @@ def closed_connection(scene):
         for _ in range(800):
             others.enter_context(other_connection(scene, NO_WINDOW))
         scene.watch().wait('created')
-        for first in range(0, 90_000, 125):
+        for first in range(0, 155_000, 125):
             scene.call('Txn', success=[rpc.put_op(b'%08d' % number, b'') for number in range(first, first + 125)])
         if not scene.is_etcd:
             scene.member.wait_log('connections-refused')

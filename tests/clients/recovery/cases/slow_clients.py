@@ -203,6 +203,18 @@ def unread_list(scene):
         proxy.stall_after(None)
 
 
+@case('new keys need the memory of a list that is not read yet')
+def overdrawn_by_keys(scene):
+    """A full index and the four lists exceed the limit."""
+    scene.start(memory_bytes_max='96MiB', answers_bytes_max='64MiB')
+    scene.fill()
+    scene.connect('list').pause().start('list', PREFIX).wait_paused()
+    for first in range(0, 6500, 100):
+        scene.call('Txn', success=[rpc.put_op(b'%04000d' % number, b'') for number in range(first, first + 100)])
+    if not scene.is_etcd:
+        wait('the resets', lambda: not scene.member.metrics()['lockstep_memory_reserved_bytes{account="lists"}'])
+
+
 @case("the client holds a write's response while others wait")
 def unread_write(scene):
     """Eight readers take turns, so some still wait after the first of the four responses has been dropped."""
