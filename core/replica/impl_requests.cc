@@ -115,7 +115,7 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
     std::string conflict = read->query ? ConflictWithMachine(*read->query) : std::string();
     const bool must_confirm = conflict.empty()
                                   ? is_behind && read->consistency != Consistency::kLinearizable
-                                  : MayRequireAuth();
+                                  : is_behind || MayRequireAuth();
     if (must_confirm && !is_confirmed) {
       reads_.AwaitReadBarrier(std::move(request), node_, requests_);
       return;
