@@ -187,6 +187,10 @@ void Network::Lose(const raft::Message& message, const Route& route, Probe probe
   if (probe != Probe::kMessageRefusedByQueue) {
     fault_free_.Disturbed(scheduler_.now());  // a full queue is the sender's fault
   }
+  if (std::holds_alternative<raft::Forward>(message.body) ||
+      std::holds_alternative<raft::ForwardReply>(message.body)) {
+    last_lost_forward_ = scheduler_.now();
+  }
   if (Link& link = LinkOf(route.from, route.to); link.cuts > 0 && net::GoesInSequence(message)) {
     link.lost_in_sequence = true;
     if (settings_.reports_immediately) {

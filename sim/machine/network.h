@@ -129,6 +129,8 @@ class Network {
   void Cut(NodeId from, NodeId to);
   void Mend(NodeId from, NodeId to);
   bool IsCut(NodeId from, NodeId to) const;
+  // When a forwarded command or its response was last lost.
+  std::optional<SimTime> last_lost_forward() const { return last_lost_forward_; }
 
   // Every message of the link takes so much longer; of later calls the sum counts.
   void SlowDown(NodeId from, NodeId to, Duration by);
@@ -216,6 +218,7 @@ class Network {
   Scheduler& scheduler_;
   ProbeCounts& probes_;
   FaultFreePeriod& fault_free_;
+  std::optional<SimTime> last_lost_forward_;
   NetworkListener* listener_ = nullptr;
 };
 

@@ -33,8 +33,11 @@ class WarningChecker : public Checker {
     // A forwarded command that was silently lost before the phase is logged at its timeout. That is seven election
     // timeouts, plus clock drift and the interval of the check.
     const Settings& settings = context_.settings;
+    const std::optional<SimTime> lost = node.machine().world.network.last_lost_forward();
+    const bool was_cut_off =
+        settings.reports_losses == 0 && lost && node.now() < *lost + timeout * 9;
     const bool may_time_out =
-        settings.loss_permille + settings.mangle_permille > 0 &&
+        (settings.loss_permille + settings.mangle_permille > 0 || was_cut_off) &&
         node.now() < SimTime{} + Microseconds(settings.fault_phase_us) + timeout * 9;
     if (event == "slow-request" &&
         (may_time_out || HasAction(context_.plan, ClientAction::kStalledClient))) {
