@@ -58,6 +58,13 @@ server::Settings ServerLimitsOf(const Settings& settings, NodeId id) {
         std::min(config.limits.request_bytes_max, server.memory_bytes_max / 40);
     config.watch_limits.event_bytes_max =
         std::min(config.watch_limits.event_bytes_max, server.memory_bytes_max / 64);
+    for (std::uint64_t* const bytes :
+         {&config.raft.snapshot_part_bytes, &config.raft.append_bytes_max, &config.load_bytes}) {
+      *bytes = std::min(*bytes, server.memory_bytes_max / 64);
+    }
+    if (config.maintenance_interval == Duration()) {  // it returns memory and disk space
+      config.maintenance_interval = ReplicaConfig().maintenance_interval;
+    }
   }
   return server;
 }
