@@ -270,7 +270,16 @@ class Replica::Impl {
   // ---- Memory and disk space (impl_memory.cc)
 
   std::uint64_t IndexBytes() const {
-    return machine_.store().history().reserved_bytes() + machine_.store().leases().bytes();
+    return machine_.store().history().reserved_bytes() + BytesBesideHistory();
+  }
+  std::uint64_t BytesBesideHistory() const {
+    return machine_.store().leases().bytes() + FragmentedBytes();
+  }
+  // The program's part of the limit covers some fragmentation.
+  std::uint64_t FragmentedBytes() const {
+    const std::uint64_t bytes =
+        memory_.has_limit() ? machine_.store().history().fragmented_bytes() : 0;
+    return bytes - std::min(bytes, config_.memory_bytes_max / 32);
   }
 
   // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
@@ -280,7 +289,8 @@ class Replica::Impl {
       return IndexBytes();
     }
     const std::uint64_t tombstones = history.past_bytes() / kv::Version::kPutBytes;
-    return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
+    return IndexBytes() -
+           (history.bytes() + FragmentedBytes()) / (history.size() + tombstones + 1) * tombstones;
   }
 
   // Decides whether data may be added.

@@ -49,7 +49,7 @@ kv::Credentials Replica::Impl::OwnCredentials() const {
 void Replica::Impl::CompactIfDue() {
   const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
   const std::optional<Revision> compact_to =
-      retention_.DueCompaction(machine_, free_bytes, node_.now());
+      retention_.DueCompaction(machine_, free_bytes, node_.now(), BytesBesideHistory());
   if (!compact_to || node_.role() != raft::Role::kLeader) {
     return;
   }

@@ -11,7 +11,8 @@ constexpr Duration kCompactionRetryTimeout = Seconds(1);
 }  // namespace
 
 std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
-                                                 std::uint64_t free_bytes, Instant now) {
+                                                 std::uint64_t free_bytes, Instant now,
+                                                 std::uint64_t other_index_bytes) {
   const kv::History& history = machine.store().history();
   if (!history.keeps_history()) {
     return std::nullopt;
@@ -38,7 +39,8 @@ std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
     const std::uint64_t revisions = machine.revision().value - history.compacted().value;
     // As on the disk, history may use half of the free memory. Paginated reads could not finish without history.
     const std::uint64_t index_left =
-        index_bytes_ - std::min<std::uint64_t>(index_bytes_, history.reserved_bytes());
+        index_bytes_ -
+        std::min<std::uint64_t>(index_bytes_, history.reserved_bytes() + other_index_bytes);
     if (free_bytes == 0) {
       due = machine.revision();
     } else if (history.past_bytes() >

@@ -27,9 +27,9 @@ class Retention {
 
   // Returns the revision to compact to, if a compaction is due. History may use at most half of `free_bytes`, the space
   // left for data, so it is compacted before writes are refused. Call it after each input on every node, so that the
-  // next leader knows the age of revisions.
+  // next leader knows the age of revisions. `other_index_bytes` also count towards the limit of the index.
   std::optional<Revision> DueCompaction(const kv::Machine& machine, std::uint64_t free_bytes,
-                                        Instant now);
+                                        Instant now, std::uint64_t other_index_bytes = 0);
   // The compaction was not appended to the log, so it is due again immediately.
   void Refused() { proposed_ = {}; }
 

@@ -85,6 +85,7 @@ History& History::operator=(History&& other) noexcept {
   std::swap(versions_, other.versions_);
   std::swap(cache_, other.cache_);
   std::swap(key_bytes_, other.key_bytes_);
+  std::swap(key_slots_, other.key_slots_);
   std::swap(index_, other.index_);
   std::swap(tree_, other.tree_);
   std::swap(shortcuts_, other.shortcuts_);
@@ -181,6 +182,7 @@ void History::Delete(const HashedKey& at, const RowId& id) {
 Key* History::MakeKey(std::string_view bytes) {
   ++keys_created_;
   key_bytes_ += Key::AllocatedBytes(bytes.size());
+  key_slots_.Add(Key::AllocatedBytes(bytes.size()));
   return Key::Make(bytes);
 }
 
@@ -237,6 +239,7 @@ void History::Erase(Version* version) {
 void History::EraseKey(Key* key) {
   tree_.Erase(key->key());
   index_.Erase(key);
+  key_slots_.Remove(Key::AllocatedBytes(key->key().size()));
   key_bytes_ -= Key::AllocatedBytes(key->key().size());
   Key::Free(key);
 }

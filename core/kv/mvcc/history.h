@@ -26,6 +26,7 @@
 #include "core/kv/format/tables.h"
 #include "core/kv/mvcc/count_changes.h"
 #include "core/kv/mvcc/key_index.h"
+#include "core/kv/mvcc/key_slots.h"
 #include "core/kv/mvcc/key_tree.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/versions.h"
@@ -153,6 +154,8 @@ class History {
   std::size_t bytes() const;
   // The same, plus what deleting all keys would add, since a delete is never refused.
   std::size_t reserved_bytes() const { return bytes() + kDeleteBytes * size() + live_key_bytes_; }
+  // The most that erased keys may have left unusable. It is part of neither.
+  std::size_t fragmented_bytes() const { return key_slots_.free_bytes(); }
   // About the most that a put of a key with this length adds to reserved_bytes(), with a lease.
   static std::size_t GrowthOfPut(std::size_t length) {
     return 256 + Key::AllocatedBytes(length) + length;
@@ -233,6 +236,7 @@ class History {
   mutable ValueCache cache_;
   std::size_t version_count_ = 0;
   std::size_t key_bytes_ = 0;
+  KeySlots key_slots_;
   std::size_t keys_created_ = 0;
   KeyIndex<Key*, Hash> index_;
   KeyTree<Key> tree_;

@@ -104,6 +104,8 @@ CASES = {
                  replication.fill_index, replication.fill_again),
     'burst': Case('keys, from 200 clients whose transactions have 2,000 puts each',
                   replication.fill_in_burst, replication.fill_again),
+    'sparse-keys': Case('five rounds of ever longer keys until they are refused, of which 1 in 16 stays',
+                        replication.thin_out, loads.put_again),
     'slow-reader': Case('burst, while clients of two members slowly read descending lists of 110 MB',
                         replication.fill_beside_slow_readers, replication.fill_again, (LISTED,), members=3),
     'crowded-index': Case('keys and their delete, beside all the watches, sessions and connections that fit',

@@ -96,6 +96,18 @@ async def fill_in_burst(trial: Trial) -> None:
     await note_keys(trial)
 
 
+async def thin_out(trial: Trial) -> None:
+    """The remaining keys of each round pin memory that the longer keys of the next cannot use."""
+    for letter, padding in zip(b'nopqr', (100, 200, 300, 400, 500)):
+        keys = Keys(bytes([letter]), TINY.count, 16, padding=padding)
+        await trial.fill(keys)
+        await trial.send(etcd('Txn', success=[{'request_delete_range': keys.span(at + 1, 15)}
+                                              for at in range(first, first + 1600, 16)])
+                         for first in range(0, trial.limit // (300 + 3 * padding), 1600))
+        await asyncio.sleep(3)
+    await trial.call(etcd('DeleteRange', key=b'n', range_end=b's'))
+
+
 @contextlib.asynccontextmanager
 async def slow_reader(trial: Trial, member: Member) -> AsyncIterator[None]:
     """A list takes the memory that the index does not use yet, and its client reads 100 kB a second."""

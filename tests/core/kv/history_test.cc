@@ -303,6 +303,19 @@ TEST(HistoryTest, CountsPastRevisionsWithinLongRunsOfNewKeys) {
   }
 }
 
+TEST(HistoryTest, ErasedKeysLeaveSlotsThatOnlySimilarKeysCanUse) {
+  Store store;  // without a history, a delete erases its key
+  const auto key = [](int number) { return std::to_string(1000 + number) + std::string(300, 'k'); };
+  for (int i = 0; i < 1000; ++i) store.Execute(PutTransaction(key(i), "v"));
+  for (int i = 100; i < 1000; ++i) store.Execute(DeleteTransaction(key(i)));
+  store.Execute(PutTransaction("short", "v"));
+  EXPECT_EQ(store.history().fragmented_bytes(), 900u * 320);
+  store.Execute(PutTransaction(key(100), "v"));
+  EXPECT_EQ(store.history().fragmented_bytes(), 899u * 320);
+  for (int i = 0; i <= 100; ++i) store.Execute(DeleteTransaction(key(i)));
+  EXPECT_EQ(store.history().fragmented_bytes(), 0u);
+}
+
 TEST(HistoryTest, CompactionReleasesMemory) {
   Store store;
   store.KeepHistory();
