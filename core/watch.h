@@ -29,6 +29,7 @@ struct CreateWatch {
   bool with_previous = false;
   bool tells_progress = false;  // send periodic progress notifications while there are no events
   kv::Credentials credentials = {};
+  bool is_buffered = false;  // each response is converted whole, in three times its memory
 };
 struct CancelWatch {
   WatchId id = 0;

@@ -105,8 +105,10 @@ std::uint64_t EventBytesOf(const Version& change, const Version* before) {
          (before == nullptr ? 0 : key_bytes + before->value_size());
 }
 
-std::uint64_t EventMemoryOf(const Version& change, const Version* before) {
-  return EventBytesOf(change, before) + kv::kKeyValueMemoryBytes * (before == nullptr ? 1 : 2);
+std::uint64_t EventMemoryOf(const Version& change, const Version* before,
+                            const CreateWatch& request) {
+  return (request.is_buffered ? 3 : 1) * EventBytesOf(change, before) +
+         kv::kKeyValueMemoryBytes * (before == nullptr ? 1 : 2);
 }
 
 }  // namespace
@@ -568,9 +570,9 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
       EventBatch& batch =
           batches.try_emplace(number, EventBatch{change->revision(), {}}).first->second;
       const Version* const before = PreviousOf(job.firsts.Of(*change), history, wants_previous);
+      const std::uint64_t memory = EventMemoryOf(*change, before, watch->second->request);
       batch.lacks_values =
-          batch.lacks_values || MissingBytesOf(*change, before) > 0 ||
-          EventMemoryOf(*change, before) > available ||
+          batch.lacks_values || MissingBytesOf(*change, before) > 0 || memory > available ||
           (batch.payload > limits_.large_bytes && CompressedBytesOf(*change, before) > 0);
       batch.falls_behind =
           batch.falls_behind || batch.lacks_values ||
@@ -583,8 +585,8 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
         }
         batch.events.push_back(event);
         pointer_bytes += sizeof(event);
-        available -= EventMemoryOf(*change, before);
-        batch.memory += EventMemoryOf(*change, before);
+        available -= memory;
+        batch.memory += memory;
         batch.payload += EventBytesOf(*change, before);
       }
     }
@@ -711,7 +713,7 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
           PreviousOf(job.firsts.Of(*change), history, watch.request.with_previous);
       changes->push_back(change);
       job.payload += EventBytesOf(*change, before);
-      job.memory += EventMemoryOf(*change, before);
+      job.memory += EventMemoryOf(*change, before, watch.request);
       missing += MissingBytesOf(*change, before) + CompressedBytesOf(*change, before);
     }
     // Earlier revisions do not wait for the memory of a large one.

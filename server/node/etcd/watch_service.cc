@@ -24,6 +24,8 @@ namespace {
 
 // The maximum of create requests in flight per stream. Flow control holds a client back at half of it.
 constexpr std::size_t kPendingCreatesMax = 100'000;
+// The memory of such a request, without its keys.
+constexpr std::size_t kCreateBytes = 1024;
 
 // Formats the error as Go prints a gRPC status, because clients compare the text.
 std::string ReasonOf(kv::CommandError denial) {
@@ -175,13 +177,20 @@ class WatchService::Stream final : public rpc::Exchange {
     }
     Dispatcher& dispatcher = *service_.context_.dispatcher;
     if (request.has_create_request()) {
-      if (pending_creates_.size() >= kPendingCreatesMax) {
+      // Flow control holds the others back, but a stream's first request has already arrived.
+      const bool lacks_memory =
+          message.size() > kCreateBytes &&
+          message.size() > dispatcher.memory().Available(MemoryAccount::kRequests);
+      if (pending_creates_.size() >= kPendingCreatesMax || lacks_memory) {
         End("too many watches are being created");
         return;
       }
       CreateWatch create = DecodeCreate(request.mutable_create_request());
-      pending_creates_.push_back(
-          {request.create_request().fragment(), std::string(LabelOf(create.keys)), create.start});
+      pending_creates_.push_back({request.create_request().fragment(),
+                                  std::string(LabelOf(create.keys)), create.start,
+                                  MemoryHold(dispatcher.memory().meter(MemoryAccount::kRequests),
+                                             kCreateBytes + message.size())});
+      create.is_buffered = client_.converts_messages();
       create.credentials = client_.credentials();
       dispatcher.Watch(id_, std::move(create), &service_);
     } else if (request.has_cancel_request()) {
@@ -198,7 +207,9 @@ class WatchService::Stream final : public rpc::Exchange {
     }
   }
   bool accepts_messages() const override {
-    return pending_creates_.size() < kPendingCreatesMax / 2;
+    const MemoryLedger& memory = service_.context_.dispatcher->memory();
+    return pending_creates_.empty() || (pending_creates_.size() < kPendingCreatesMax / 2 &&
+                                        !memory.IsBorrowing(MemoryAccount::kRequests));
   }
   bool blocks_others() const override {
     const Dispatcher& dispatcher = *service_.context_.dispatcher;
@@ -223,6 +234,7 @@ class WatchService::Stream final : public rpc::Exchange {
     bool is_fragmented = false;
     std::string key;
     Revision start;
+    MemoryHold memory;
   };
   struct OpenWatch {
     bool is_fragmented = false;

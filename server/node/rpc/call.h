@@ -246,6 +246,8 @@ class Client {
   // other message in between. By default, for transports without flow control, the parts are buffered.
   virtual void BeginMessage(std::size_t bytes);
   virtual void SendPart(std::unique_ptr<MessageTail> part);
+  // Whether each message is converted whole to another encoding.
+  virtual bool converts_messages() const { return false; }
   // Ends the call. Later messages and later calls of Finish() are ignored.
   virtual void Finish(Status status) = 0;
   // Returns the bytes that the client has not read. Above kWritableBelowBytes, the sender should pause until

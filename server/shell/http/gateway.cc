@@ -313,6 +313,8 @@ class Gateway::Outbox {
 
   // Bodies queued for the slow thread. Later ones must follow them there, to stay in order.
   std::atomic<int> queued_bodies = 0;
+  // The last result of Exchange::blocks_others(), which only the port's thread may call.
+  std::atomic<bool> blocks_others = false;
 
   // Discards all further output.
   void Close() {
@@ -384,16 +386,20 @@ class Gateway::Outbox {
     std::optional<rpc::Status> end;  // if there is no message left
     bool became_writable = false;    // the stream's handler needs OnWritable()
   };
+  // A message counts as unread until the next call, which follows when it is sent.
   Taken Take() {
     const net::MutexLock lock(mutex_);
-    if (messages_.empty()) {
-      return {.message = std::nullopt, .end = end_};
-    }
-    Taken taken{.message = std::move(messages_.front())};
-    messages_.pop_front();
-    bytes_ -= taken.message->size();
-    RefundLocked(messages_.empty() ? charged_.bytes() : 0);
+    bytes_ -= std::exchange(taken_bytes_, 0);
+    Taken taken;
     taken.became_writable = bytes_ <= writable_bytes_ && std::exchange(awaits_writable_, false);
+    if (messages_.empty()) {
+      blocks_others = false;
+      taken.end = end_;
+      return taken;
+    }
+    taken_bytes_ = taken.message.emplace(std::move(messages_.front())).size();
+    messages_.pop_front();
+    RefundLocked(messages_.empty() ? charged_.bytes() : 0);
     return taken;
   }
 
@@ -410,7 +416,8 @@ class Gateway::Outbox {
   std::optional<HttpResponse::Chunk> chunk_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<rpc::Call> call_ ABSL_GUARDED_BY(mutex_);
   std::deque<std::string> messages_ ABSL_GUARDED_BY(mutex_);
-  std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // the size of messages_
+  std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // the size of messages_, plus taken_bytes_
+  std::size_t taken_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   bool awaits_writable_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<rpc::Status> end_ ABSL_GUARDED_BY(mutex_);
 };
@@ -536,6 +543,11 @@ class Gateway::Stream final : public rpc::Client {
     }
   }
 
+  void UpdateBlocksOthers() {
+    outbox_->blocks_others = exchange_ != nullptr && exchange_->blocks_others();
+  }
+
+  bool converts_messages() const override { return true; }
   const std::string& peer() const override { return peer_; }
   std::string_view Header(std::string_view name) const override {
     const auto found = metadata_.find(name);
@@ -633,15 +645,16 @@ class Gateway::StreamResponse final : public HttpResponse {
     }
     if (taken.message) {
       const bool is_large = taken.message->size() >= kLargeBodyBytes;
-      const auto translate = [types = gateway_.types_.get(), &route = route_,
-                              message = *std::move(taken.message)] {
+      auto translate = [types = gateway_.types_.get(), &route = route_,
+                        message = *std::move(taken.message)] {
         return Translate(types, route, message);
       };
       if (!is_large) {
         return translate();
       }
       is_translating_ = true;
-      gateway_.slow_work_.Put([outbox = outbox_, translate] { outbox->PutChunk(translate()); });
+      gateway_.slow_work_.Put(
+          [outbox = outbox_, translate = std::move(translate)] { outbox->PutChunk(translate()); });
       return std::nullopt;
     }
     if (!taken.end) {
@@ -653,17 +666,21 @@ class Gateway::StreamResponse final : public HttpResponse {
     return route_.server_streaming ? ErrorLine(*taken.end) : ErrorChunk(*taken.end);
   }
   bool ends_with_client() const override { return true; }
+  bool blocks_others() const override {
+    gateway_.WithStream(stream_id_, &Stream::UpdateBlocksOthers);  // for the next call
+    return outbox_->blocks_others;
+  }
   bool accepts_messages() const override {
     return outbox_->queued_bodies == 0 && outbox_->charged() < kSmallCallBytes;
   }
 
  private:
   static Chunk Translate(TypeResolver* types, const Route& route, const std::string& message) {
-    const absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
+    absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
     if (!route.server_streaming) {
       return json.ok() ? Chunk{.text = *json} : ErrorChunk(ToStatus(json.status()));
     }
-    return json.ok() ? Chunk{.text = absl::StrCat("{\"result\":", *json, "}\n"),
+    return json.ok() ? Chunk{.text = std::move(json->insert(0, "{\"result\":").append("}\n")),
                              .is_last = false,
                              .is_streamed = true}
                      : ErrorLine(ToStatus(json.status()));

@@ -34,8 +34,6 @@ using Clock = std::chrono::steady_clock;
 constexpr unsigned int kIdleSeconds = 5;
 // An API client may read slowly, and reuses its connection.
 constexpr unsigned int kApiIdleSeconds = 60;
-// Applies while other clients wait for the memory of the response.
-constexpr unsigned int kBlockingIdleSeconds = 10;
 // An incomplete body of this age is evicted for newer ones if memory is short.
 constexpr std::chrono::seconds kBodyGrace{2};
 // A body up to this size counts as part of its connection.
@@ -154,6 +152,7 @@ struct HttpServer::Request {
   MHD_UpgradeResponseHandle* upgrade = nullptr;
 
   Clock::time_point sending_since;  // if it is in sending_
+  Clock::time_point last_progress;  // likewise
 
   // The chunk being sent.
   std::string out;
@@ -357,10 +356,7 @@ struct HttpServer::Callbacks {
     if (!request.is_streamed && request.out.size() <= kBlockBytes) {
       return QueuePage(self.api_, request.handle, {type, std::move(request.out), *code});
     }
-    if (!request.is_streamed) {
-      self.sending_.emplace(request.id, &request);
-      request.sending_since = Clock::now();
-    }
+    self.SetSending(request, true);
     request.is_chunked = request.is_streamed && version != MHD_HTTP_VERSION_1_0;
     // libmicrohttpd allocates the block, but fills chunks in its pool.
     return QueueResponse(self.api_, request.handle, *code, type,
@@ -396,7 +392,9 @@ struct HttpServer::Callbacks {
       if (request.is_last) {
         return MHD_CONTENT_READER_END_OF_STREAM;
       }
-      if (!TakeChunk(request)) {
+      const bool has_chunk = TakeChunk(request).has_value();
+      request.server->SetSending(request, has_chunk);
+      if (!has_chunk) {
         if (request.client_closed) {
           return MHD_CONTENT_READER_END_OF_STREAM;
         }
@@ -409,6 +407,7 @@ struct HttpServer::Callbacks {
     }
     const std::size_t filled = request.out.copy(to, capacity, request.sent);
     request.sent += filled;
+    request.last_progress = Clock::now();
     return static_cast<ssize_t>(filled);
   }
 
@@ -505,12 +504,12 @@ void HttpServer::Loop() {
   while (ProcessInbox()) {
     MHD_run(daemon_);
     EvictFor(0);
-    UpdateSendTimeouts();
+    EndBlockingResponses();
     MHD_UNSIGNED_LONG_LONG rest = 0;
     const int wait = MHD_get_timeout(daemon_, &rest) == MHD_YES
                          ? static_cast<int>(std::min<MHD_UNSIGNED_LONG_LONG>(
                                rest, sending_.empty() ? 60'000 : 100))
-                         : -1;
+                         : (sending_.empty() ? -1 : 100);
     std::array<epoll_event, 64> events;
     const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
     for (int i = 0; i < ready; ++i) {
@@ -518,6 +517,9 @@ void HttpServer::Loop() {
       const std::uint64_t id = events[static_cast<std::size_t>(i)].data.u64;
       const auto found = requests_.find(id);
       if (found != requests_.end()) {
+        if ((events[static_cast<std::size_t>(i)].events & EPOLLOUT) != 0) {
+          found->second->last_progress = Clock::now();
+        }
         found->second->client_closed |=
             (events[static_cast<std::size_t>(i)].events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
         Continue(*found->second);
@@ -531,21 +533,31 @@ void HttpServer::Loop() {
   }
 }
 
-void HttpServer::UpdateSendTimeouts() {
+void HttpServer::SetSending(Request& request, bool is_sending) {
+  if (!is_sending) {
+    sending_.erase(request.id);
+  } else if (sending_.emplace(request.id, &request).second) {
+    request.sending_since = request.last_progress = Clock::now();
+  }
+}
+
+void HttpServer::EndBlockingResponses() {
   if (sending_.empty() || Clock::now() < next_timeout_update_) {
     return;
   }
   next_timeout_update_ = Clock::now() + std::chrono::milliseconds(100);
   for (const auto& [id, request] : sending_) {
-    const bool blocks_others = request->response->blocks_others();
-    MHD_set_connection_option(request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
-                              blocks_others ? kBlockingIdleSeconds : kApiIdleSeconds);
-    // That timeout ends only paused clients.
-    const std::chrono::nanoseconds behind = Clock::now() - request->sending_since;
-    if (rpc::ReadTimeouts().Check({.idle = {},
-                                   .blocks_others = blocks_others,
+    const auto since = [](Clock::time_point time) {
+      return Duration{std::chrono::nanoseconds(Clock::now() - time).count()};
+    };
+    // Progress shows only when the socket's buffer drains, so all responses get the longer timeout of streams.
+    if (rpc::ReadTimeouts().Check({.idle = since(request->last_progress),
+                                   .is_stream = true,
+                                   .blocks_others = request->websocket != nullptr
+                                                        ? request->websocket->blocks_others()
+                                                        : request->response->blocks_others(),
                                    .is_overdrawn = limits_.memory->IsOverdrawn(),
-                                   .behind = {behind.count()}})) {
+                                   .behind = since(request->sending_since)})) {
       // It fails only for a connection that has ended, which libmicrohttpd closes too.
       static_cast<void>(shutdown(request->connection->descriptor, SHUT_RDWR));
     }
@@ -691,6 +703,7 @@ void HttpServer::Continue(Request& request) {
   // Input from a client that has closed is still read, unless the call accepts no more.
   if (connection.is_evicted || !websocket.Pump() ||
       (request.client_closed && websocket.events() == 0)) {
+    SetSending(request, false);
     request.websocket.reset();
     MHD_upgrade_action(request.upgrade, MHD_UPGRADE_ACTION_CLOSE);
     return;
@@ -699,6 +712,7 @@ void HttpServer::Continue(Request& request) {
     SetEvictable(connection, !websocket.has_call());
   }
   SetBytes(connection, HttpLimits::kConnectionBytes + websocket.input_bytes());
+  SetSending(request, websocket.events() == EPOLLOUT);
   Await(request, websocket.events());
 }
 
@@ -722,9 +736,7 @@ void HttpServer::End(Request* request) {
   if (request->is_for_page) {
     renderer_->Remove(request->id);
   }
-  if (sending_.erase(request->id) != 0) {
-    MHD_set_connection_option(request->handle, MHD_CONNECTION_OPTION_TIMEOUT, kApiIdleSeconds);
-  }
+  SetSending(*request, false);
   connection.request = nullptr;
   SetBytes(connection, HttpLimits::kConnectionBytes);
   SetEvictable(connection, true);

@@ -81,8 +81,9 @@ class HttpServer {
 
   // The server's thread.
   void Loop();
-  // Shortens the idle timeout of each response whose memory other clients wait for, and ends it if the data needs it.
-  void UpdateSendTimeouts();
+  // Closes the connections whose unread responses hold memory that others need.
+  void EndBlockingResponses();
+  void SetSending(Request& request, bool is_sending);
   // Handles the connections and wakes that other threads have queued. Returns false if the server is stopping.
   bool ProcessInbox();
   void Add(Connection accepted);
@@ -123,7 +124,7 @@ class HttpServer {
   std::uint64_t last_request_ = 0;
   std::map<std::uint64_t, Request*> receiving_;  // those with a large body, the oldest first
   MemoryHold body_memory_{limits_.memory->meter(MemoryAccount::kRequests)};
-  std::map<std::uint64_t, Request*> sending_;  // those with a large unary response
+  std::map<std::uint64_t, Request*> sending_;  // those whose response may be unread
   std::chrono::steady_clock::time_point next_timeout_update_;
 
   std::unique_ptr<PageRenderer> renderer_;

@@ -37,6 +37,7 @@ class WebSocket {
   std::uint32_t events() const;
   // Whether the call has started and has not ended.
   bool has_call() const { return response_ != nullptr && !has_ended_; }
+  bool blocks_others() const { return response_ != nullptr && response_->blocks_others(); }
   std::size_t input_bytes() const { return received_.size() + message_.size(); }
 
  private:

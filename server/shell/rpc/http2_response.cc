@@ -326,7 +326,12 @@ void Http2Connection::Wake(std::int32_t id) {
 bool Http2Connection::NextApiChunk(Stream& stream, int* status) {
   std::optional<HttpResponse::Chunk> chunk = stream.api_response->Next();
   if (!chunk) {
+    std::string().swap(stream.out);
+    stream.sent = 0;
     return false;
+  }
+  if (stream.out.empty()) {
+    stream.unread_since = now_;
   }
   *status = chunk->code;
   stream.out = std::move(chunk->text);

@@ -187,7 +187,7 @@ struct Http2Connection::Stream final : public Client {
   bool blocks_others() const {
     return (exchange != nullptr && exchange->blocks_others()) ||
            (finished && call != nullptr && call->blocks_others()) ||
-           (finished && api_response != nullptr && api_response->blocks_others());
+           (api_response != nullptr && api_response->blocks_others());
   }
   bool is_busy() const { return exchange != nullptr && !exchange->accepts_messages(); }
   // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.

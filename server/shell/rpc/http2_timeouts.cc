@@ -49,14 +49,14 @@ void Http2Connection::EndIfUnread(Stream& stream, bool over_budget) {
     over_budget =
         stream.call->is_over_budget() || (over_budget && stream.counted > kSmallResponseBytes);
   }
-  const std::optional<absl::StatusCode> code =
-      ReadTimeouts().Check({.idle = now_ - stream.last_progress,
-                            .is_stream = stream.is_exchange(),
-                            .is_over_budget = stream.finished && (over_budget || stream.is_page),
-                            .blocks_others = stream.blocks_others(),
-                            .is_repeatable = stream.call == nullptr || stream.call->is_repeatable(),
-                            .is_overdrawn = dependencies_.is_memory_overdrawn,
-                            .behind = now_ - stream.unread_since});
+  const std::optional<absl::StatusCode> code = ReadTimeouts().Check(
+      {.idle = now_ - stream.last_progress,
+       .is_stream = stream.is_exchange() || (stream.api_response != nullptr && !stream.finished),
+       .is_over_budget = stream.finished && (over_budget || stream.is_page),
+       .blocks_others = stream.blocks_others(),
+       .is_repeatable = stream.call == nullptr || stream.call->is_repeatable(),
+       .is_overdrawn = dependencies_.is_memory_overdrawn,
+       .behind = now_ - stream.unread_since});
   if (!code) {
     return;
   }

@@ -11,6 +11,7 @@ import pytest
 
 from harness import MIB, b64, wait
 from harness.rpc import V1, Client, put_op
+from harness.websocket import WebSocket
 
 MEMORY_LIMIT = 256 * MIB
 KEYS = 10_000
@@ -143,6 +144,43 @@ def test_slow_json_client_returns_its_memory_to_new_keys(new_cluster):
         time.sleep(0.1)
         return member.metrics()['lockstep_memory_reserved_bytes{account="lists"}'] == 0
     wait('the end of the response', has_returned_memory, 30)
+
+
+@pytest.mark.parametrize('transport', ['http', 'websocket'])
+def test_paused_json_watcher_holds_memory_until_another_needs_it(new_cluster, transport):
+    member = new_cluster()[1].start(f'--memory-bytes-max={96 * MIB}')
+    call = Client(member)
+    for first in range(0, 150, 10):
+        call('Txn', success=[put_op(b'k/%04d' % n, VALUE) for n in range(first, first + 10)])
+    request = {**PREFIX, 'start_revision': call('DeleteRange', **PREFIX).header.revision, 'prev_kv': True}
+    body = {'create_request': {**request, 'key': b64('k/'), 'range_end': b64('k0')}}
+    if transport == 'http':
+        paused = member.send('watch', body)
+    else:
+        paused = WebSocket(member, '/v3/watch')
+        paused.send(body)
+    time.sleep(3)
+    wait('its memory', lambda: member.metrics()['lockstep_memory_reserved_bytes{account="lists"}'] > 40 * MIB)
+    stream = call.method('Watch', kind='stream_stream')(iter([{'create_request': request}]), BEFORE_IDLE_TIMEOUT_S)
+    assert next(stream).created
+    assert len(next(stream).events) == 150
+    assert member.memory('RssAnon') < 96 * MIB
+
+
+def test_watches_that_wait_for_a_leader_stay_within_the_limit(new_cluster):
+    cluster = new_cluster(3, flags=[f'--memory-bytes-max={64 * MIB}']).start()
+    member = cluster.leader()
+    member.put(b'k')
+    cluster.kill()
+    member.start(wait=False).wait_listening()
+    client = Client(member, wait=False)
+    requests = itertools.repeat({'create_request': {'key': b'k' * 4000}}, 30_000)
+    stream = client.method('Watch', kind='stream_stream')(requests, 60)
+    time.sleep(8)
+    assert not stream.done()
+    assert MIB < member.metrics()['lockstep_memory_reserved_bytes{account="requests"}'] < 32 * MIB
+    assert member.memory('RssAnon') < 64 * MIB
+    stream.cancel()
 
 
 def test_range_succeeds_despite_stalled_json_clients(member, connect):
