@@ -269,11 +269,13 @@ class Replica::Impl {
 
   // ---- Memory and disk space (impl_memory.cc)
 
+  // The index, and all else that shares its limit.
   std::uint64_t IndexBytes() const {
     return machine_.store().history().reserved_bytes() + BytesBesideHistory();
   }
   std::uint64_t BytesBesideHistory() const {
-    return machine_.store().leases().bytes() + FragmentedBytes();
+    return machine_.store().leases().bytes() + FragmentedBytes() + machine_.session_reply_bytes() +
+           watches_.bytes();
   }
   // The program's part of the limit covers some fragmentation.
   std::uint64_t FragmentedBytes() const {

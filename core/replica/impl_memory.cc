@@ -70,9 +70,8 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
 }
 
 void Replica::Impl::CountMemory() {
-  const std::uint64_t index_bytes =
-      std::max(IndexBytes(), std::min(BytesOfBothIndexes(), config_.index_bytes_max));
-  data_memory_.Resize(index_bytes + machine_.session_reply_bytes() + watches_.bytes());
+  data_memory_.Resize(
+      std::max(IndexBytes(), std::min(BytesOfBothIndexes(), config_.index_bytes_max)));
   raft_memory_.Resize(BufferBytes() + machine_.cache().bytes());
   // The responses of writes are returned only after their entries are applied.
   if (!memory_.IsOverdrawn() || memory_.LentToResponses() <= reads_.ReservedForWrites()) {
@@ -104,7 +103,9 @@ std::uint64_t Replica::Impl::CacheBytesMax() const {
   const std::uint64_t unused = share - std::min(share, data_memory_.bytes());
   const std::uint64_t minimum = memory_.Minimum(MemoryAccount::kRaft);
   const std::uint64_t own = std::min(limit / 16, minimum - std::min(minimum, BufferBytes()));
-  return std::min(config_.cache_bytes, own + (memory_.is_short() ? 0 : unused / 2));
+  // It is also the first to give way.
+  return std::min(config_.cache_bytes,
+                  memory_.is_short() ? own - std::min(own, memory_.Excess()) : own + unused / 2);
 }
 
 }  // namespace lockstep

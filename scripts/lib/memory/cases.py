@@ -85,6 +85,11 @@ async def crowded_index(trial: Trial) -> None:
                          loads.idle_connections(trial))
 
 
+async def crowded_follower(trial: Trial) -> None:
+    trial.target = trial.follower
+    await crowded_index(trial)
+
+
 async def all_again(trial: Trial) -> bool:
     return all([await again(trial) for again in dict.fromkeys(case.again for case in CLIENT_CASES.values())])
 
@@ -110,6 +115,8 @@ CASES = {
                         replication.fill_beside_slow_readers, replication.fill_again, (LISTED,), members=3),
     'crowded-index': Case('keys and their delete, beside all the watches, sessions and connections that fit',
                           crowded_index, replication.fill_again, (LISTED,), members=3),
+    'crowded-follower': Case('crowded-index, with the clients at a follower, which cannot refuse the keys',
+                             crowded_follower, replication.fill_again, (LISTED,), members=3),
     'snapshot': Case('a snapshot for a follower whose index is full', replication.snapshot_on_full_index,
                      replication.fill_again, members=3, flags=replication.SHORT_LOG),
     'snapshot-leased': Case('snapshot, with keys that have a lease',

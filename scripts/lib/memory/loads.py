@@ -247,7 +247,7 @@ async def get_again(trial: Trial) -> bool:
 def note_socket_queues(trial: Trial) -> None:
     """Notes the data in the kernel's queues of the client port. A cgroup counts it, but it is not resident memory."""
     rows = map(str.split, Path('/proc/net/tcp').read_text().splitlines())
-    address = f'0100007F:{trial.leader.client_port:04X}'
+    address = f'0100007F:{trial.target.client_port:04X}'
     size = sum(int(queue, 16) for row in rows if row[1] == address for queue in row[4].split(':'))
     trial.notes.append(f'socket queues {size / trial.limit:.2f}')
 

@@ -75,11 +75,12 @@ class SmallGets(Repeater):
 
 
 class Trial:
-    """Measures a running cluster. Heavy clients connect to the member that leads at the start."""
+    """Measures a running cluster. Heavy clients connect to `target`, by default the first leader."""
 
     def __init__(self, cluster: Cluster, limit: int) -> None:
         self.cluster, self.limit = cluster, limit
         self.leader: Member = cluster.leader()
+        self.target = self.leader
         self.timeout = max(90, self.scaled(90))  # seconds, for one call or one wait
         self.pause_seconds = 4
         self.peaks = Peaks(cluster)
@@ -120,7 +121,7 @@ class Trial:
 
     async def connect(self, member: Member | None = None) -> Connection:
         loop = asyncio.get_running_loop()
-        _, connection = await loop.create_connection(Connection, '127.0.0.1', (member or self.leader).client_port)
+        _, connection = await loop.create_connection(Connection, '127.0.0.1', (member or self.target).client_port)
         self._connections.append(connection)
         return connection
 

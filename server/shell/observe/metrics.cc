@@ -360,7 +360,9 @@ void AddStatus(const Status& status, Scrape& scrape) {
                status.summary.revision.value);
   scrape.Gauge("lockstep_keys", "Keys in the store.", status.keys);
   scrape.Gauge("lockstep_sessions", "Open client sessions.", status.sessions);
-  scrape.Gauge("lockstep_index_bytes", "Memory of the index of keys, versions and leases.",
+  scrape.Gauge("lockstep_index_bytes",
+               "Memory of the index of keys, versions and leases, with the watches and saved "
+               "responses that share its limit.",
                status.index_bytes);
   scrape.Gauge("lockstep_cache_bytes", "Memory of cached values.", status.cache_bytes);
   scrape.Count("lockstep_values_loaded_total",

@@ -29,7 +29,7 @@ inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
 
 inline bool MustCloseConnection(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
-  return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.bytes_max() / 16;
+  return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.bytes_max() / 32;
 }
 
 }  // namespace lockstep::server

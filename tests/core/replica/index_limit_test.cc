@@ -187,6 +187,8 @@ TEST_F(FullIndexTest, AWatchOfALongKeyCountsAsSeveral) {
   cluster_.Run(Milliseconds(10));
   EXPECT_TRUE(std::holds_alternative<WatchCreated>(cluster_.watch_responses().front().said));
   EXPECT_TRUE(std::holds_alternative<WatchRefused>(cluster_.watch_responses().back().said));
+  EXPECT_GT(cluster_.StatusOf(follower_).index_bytes, 90'000U)
+      << "they share the limit of the index";
   cluster_.replica(follower_).EndWatch({1});
   cluster_.Run(Milliseconds(10));
   EXPECT_EQ(cluster_.replica(follower_).memory().used(MemoryAccount::kData), 0U);
