@@ -58,6 +58,9 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
 void Judge::Reverted(NodeId id, const StoredState& found) {
   At(id).reverted_in = std::max(At(id).reverted_in, At(id).durable.hard_state().current_term);
   Believe(At(id), found);
+  // The copy has no trace of later entries, so the node cannot know that it had applied them.
+  const Index last{found.log.base.index.value + found.log.entries.size()};
+  At(id).highest_applied = std::min(At(id).highest_applied, last);
   election_safety_.Reverted(id, found.log.hard_state);
 }
 
