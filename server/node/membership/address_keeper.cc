@@ -266,13 +266,17 @@ void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* corre
   }
   std::string address = has_moved ? *reached.begin() : listed;
   for (const std::string& discovered : DiscoveredPeers()) {
-    // The probe fails if this node's certificate lacks the name.
-    if (discovered == address ||
-        (matcher.IsSame(discovered, address) && IsSelf(discovered, Port::kPeers))) {
+    if (!matcher.IsSame(discovered, address)) {
+      continue;
+    }
+    // The probe fails if this node's certificate lacks the name, or perhaps only this time.
+    correction->pending = discovered != address && !IsSelf(discovered, Port::kPeers);
+    if (!correction->pending) {
       address = discovered;
       break;
     }
   }
+  correction->pending = correction->pending || !matcher.status().ok();
   if (address != listed) {
     correction->peer = address;
   }
