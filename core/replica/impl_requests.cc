@@ -169,7 +169,12 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
     requests_.Respond(request.id, kv::CommandResult(*denial));
     return;
   }
-  if (denial) {
+  // The leader refuses such a command before any entry could authorize it, so the check above must be current.
+  const bool must_confirm = !is_confirmed &&
+                            request.credentials.proof != kv::Credentials::Proof::kNone &&
+                            std::holds_alternative<kv::Transact>(command) &&
+                            !ConflictWithMachine(std::get<kv::Transact>(command)).empty();
+  if (denial || must_confirm) {
     reads_.AwaitReadBarrier(WithCommand(std::move(request), std::move(command)), node_, requests_);
     return;
   }
