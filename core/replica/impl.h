@@ -342,9 +342,12 @@ class Replica::Impl {
     }
     const std::uint64_t backlog = checkpoints_.backlog_bytes();
     const bool must_apply_first = LogOutrunsApplying() || (is_applying() && AwaitsCheckpoint());
-    return backlog / 2 > config_.backlog_bytes_max || must_apply_first
-               ? Instant::Never()
-               : pacer_.AcknowledgesAt(backlog);
+    if (backlog / 2 > config_.backlog_bytes_max || must_apply_first) {
+      return Instant::Never();
+    }
+    // Only entries are paced, and not a vote.
+    return node_.durable_index() == node_.log().last_index() ? Instant()
+                                                             : pacer_.AcknowledgesAt(backlog);
   }
   // Returns when the pacer releases a held write or acknowledgement.
   Instant PacerDeadline() const {
