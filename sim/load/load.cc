@@ -321,6 +321,16 @@ void Load::StartSteadyWrites(const std::string& member, Duration interval) {
   });
 }
 
+void Load::StartLocalReads(const std::string& member) {
+  Repeat([this, client = Connect(member)]() mutable {
+    pb::RangeRequest request;
+    request.set_key(absl::StrCat(kLoadPrefix, 0));
+    request.set_serializable(true);
+    client.Try("KV/Range", request);
+    process_.Sleep(Milliseconds(10));
+  });
+}
+
 void Load::StartBurst(const std::string& member, std::int64_t count, std::int64_t bytes) {
   StartScript(member, [this, count, bytes](LoadClient& client) {
     for (std::int64_t i = 0; i < count; ++i) {

@@ -41,6 +41,8 @@ class Load {
   void StartContests();
   // Overwrites one of a few keys through `member` in each `interval`, and compacts after every kPutsPerCompaction.
   void StartSteadyWrites(const std::string& member, Duration interval);
+  // Sends serializable gets to a member that catches up. They may fail.
+  void StartLocalReads(const std::string& member);
   // Writes `count` values of `bytes` through `member`, one after the other.
   void StartBurst(const std::string& member, std::int64_t count, std::int64_t bytes);
   // Sends small requests that each affect all of Settings::bulk_keys.

@@ -393,6 +393,7 @@ void Saturation::CheckCatchUp() {
   follower.Crash();
   RunFor(absence);
   follower.Start();
+  load_.StartLocalReads(follower.addresses().client.ToString());
   // The writes take a third of the capacity. Another third must be enough for all that the follower lacks.
   const Duration transfer = Seconds(settings_.saturated_keys) /
                             settings_.snapshot_bytes_per_second * settings_.saturated_value_bytes;
@@ -476,7 +477,10 @@ void Saturation::CheckFullIndex() {
     RunFor(election_timeout_ * 3);
     RunScript(leader, [this](LoadClient& client) { LogEmptyDeletes(client, settings_); });
     world_.node(absent).Start();
-    RunFor(Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);
+    load_.StartLocalReads(world_.node(absent).addresses().client.ToString());
+    RunFor(election_timeout_ * 3 +
+           Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);
+    AwaitClients();
     AwaitRecovery();
     fault_free.EndDisturbance(world_.now());
   }
@@ -503,10 +507,8 @@ void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
                                           : "");
       }
     };
-    // The log and the caches stay filled. Only bulk keys fill the cache of decompressed values, and only long keys
-    // that of SQLite.
-    const std::int64_t cache_bytes = (2 << 20) + (settings_.bulk_keys == 0 ? 0 : 3 << 20) +
-                                     (settings_.filling_key_bytes == 0 ? 0 : 1 << 20);
+    // The log and the caches stay filled. Only bulk keys fill the cache of decompressed values.
+    const std::int64_t cache_bytes = (2 << 20) + (settings_.bulk_keys == 0 ? 0 : 3 << 20);
     check("bytes of memory", &Usage::heap_bytes,
           static_cast<std::uint64_t>(settings_.memory_bytes / 8 + cache_bytes));
     check("bytes of value files", &Usage::value_file_bytes,

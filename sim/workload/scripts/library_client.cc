@@ -202,6 +202,8 @@ void LibraryClient::RecordEnd(const story::Call& call, const char* action,
 
 void LibraryClient::Disconnect() { connections_->is_disconnected = true; }
 
+void LibraryClient::Reconnect() { connections_->is_disconnected = false; }
+
 std::vector<CallStart> LibraryClient::Begin() const {
   std::vector<CallStart> starts;
   starts.reserve(members_.size());

@@ -61,6 +61,7 @@ class LibraryClient {
 
   // Makes all members unreachable for this client.
   void Disconnect();
+  void Reconnect();
 
   // Captures the state of each endpoint at the start of a call.
   std::vector<CallStart> Begin() const;

@@ -148,6 +148,13 @@ class Contender {
       // No timer may depend on the wall clock.
       user_.process.wall_clock_error = user_.process.wall_clock_error - lease.time_to_live();
       end = user_.process.Now() + lease.time_to_live() * 2;
+    } else if (user_.OneIn(4)) {
+      // The lease must survive an outage of well under half of its TTL.
+      user_.process.Sleep(user_.DrawTime(lease.time_to_live() / 5));
+      library_.Disconnect();
+      user_.process.Sleep(lease.time_to_live() * 2 / 5);
+      library_.Reconnect();
+      end = user_.process.Now() + lease.time_to_live();
     }
     for (Instant polled_at = user_.process.Now(); !lease.lost(); polled_at = user_.process.Now()) {
       Require(user_, polled_at < lease.expiry(), kLockExclusion,
