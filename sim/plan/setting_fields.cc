@@ -217,7 +217,7 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::buggify, 0, (1 << static_cast<int>(BuggifyPoint::kCount)) - 1},
       {"memory_bytes",
        "The memory of each machine, and its `memory-bytes-max`, from which the node derives its "
-       "limits. 0: unlimited, and not measured.",
+       "limits. At least 8 MiB, or 0: unlimited, and not measured.",
        &Settings::memory_bytes, 0, kMany},
       {"disk_bytes", "The size of each disk. 0: unlimited.", &Settings::disk_bytes, 0, kMany},
       {"open_files", "The files that a process may hold open. 0: unlimited.", &Settings::open_files,

@@ -333,6 +333,13 @@ std::string ValidateSaturation(const Settings& settings) {
   if (settings.disk_bytes == 0 && settings.fills_disk != 0) {
     return "fills_disk needs disk_bytes";
   }
+  if (settings.fills_disk != 0 && settings.disk_bytes < 4 * settings.disk_reserve_bytes) {
+    return "fills_disk needs disk_bytes of at least four times disk_reserve_bytes";
+  }
+  // Eight values must fit in a request.
+  if (settings.memory_bytes != 0 && settings.saturated_value_bytes > settings.memory_bytes / 400) {
+    return "saturated_value_bytes must be at most 1/400 of memory_bytes";
+  }
   for (const SettingField& field : SettingFields()) {
     for (const auto load :
          {&Settings::writers, &Settings::listers, &Settings::visitors, &Settings::paused_watchers,

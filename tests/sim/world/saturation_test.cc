@@ -105,6 +105,12 @@ TEST(SaturatedPlanTest, SettingsThatWouldBeIgnoredAreRefused) {
   EXPECT_EQ(Validate(plan), "memory_bytes must be 0, or at least 8388608");
   plan.settings.memory_bytes = 8 << 20;
   EXPECT_EQ(Validate(plan), "");
+  plan.settings.saturated_value_bytes = 1 << 20;
+  EXPECT_EQ(Validate(plan), "saturated_value_bytes must be at most 1/400 of memory_bytes");
+  plan.settings.fills_disk = 1;
+  plan.settings.disk_bytes = plan.settings.disk_reserve_bytes;
+  EXPECT_EQ(Validate(plan),
+            "fills_disk needs disk_bytes of at least four times disk_reserve_bytes");
 }
 
 TEST_F(SaturationTest, ANodeRecoversFromAFullIndex) {
