@@ -308,8 +308,10 @@ class Replica::Impl {
            BufferBytes() > memory_.Minimum(MemoryAccount::kRaft);
   }
   // Decides on a command that adds `bytes` to the index. REQUIRES: this node leads.
-  enum class Fit : std::uint8_t { kYes, kNo, kUnknownUntilApplied };
+  enum class Fit : std::uint8_t { kYes, kNo, kUnknownUntilApplied, kUnknownUntilErased };
   Fit FitsIndex(std::uint64_t bytes);
+  // If much of the index is history, makes the next entries compact and erase it. Returns whether there are such entries.
+  bool EraseHistory();
   // The memory of the log, and of the changes that no checkpoint has stored.
   std::uint64_t BufferBytes() const;
   std::uint64_t CacheBytesMax() const;
@@ -370,7 +372,7 @@ class Replica::Impl {
   bool BlocksWrites() const {
     return HoldsWrites() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
-  // Whether this node leads, and a command waits for earlier ones to commit. No other command may overtake it.
+  // Whether this node leads, and a command waits for earlier ones to commit. None may overtake it, unless is_erasing_.
   bool IsLogFull() const {
     return log_full_at_ && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
@@ -412,7 +414,7 @@ class Replica::Impl {
   using Proposal = std::optional<std::variant<raft::LogPosition, Refusal>>;
   Proposal Propose(const kv::Command& command, const kv::Credentials& credentials, Instant now);
   // Holds this command and all later ones until the present log is applied. Returns nullopt.
-  Proposal AwaitAppliedLog();
+  Proposal AwaitAppliedLog(bool is_erasing = false);
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
@@ -426,7 +428,7 @@ class Replica::Impl {
   void ProcessAfterInput();
   // The credentials of the commands that a leader proposes itself.
   kv::Credentials OwnCredentials() const;
-  void CompactIfDue();
+  void CompactIfDue(bool lacks_space);
   void EvictSessionsIfDue();
   // Routes again the requests that waited for the applied state to be confirmed as current.
   void ResumeConfirmed();
@@ -446,6 +448,7 @@ class Replica::Impl {
   void RequestMaintenanceIfDue();
   void TransferIfCheckpointStalls();
   void TickIfDue(Instant now);
+  void Tick(Instant now);
   // Must be called after machine_ is loaded or replaced.
   void ConfigureMachine();
 
@@ -520,8 +523,10 @@ class Replica::Impl {
   LagTracker lag_;
   HeldCommands held_;
   std::optional<Index>
-      log_full_at_;                // the commit index when a command exceeded uncommitted_bytes_max
-  Index awaited_index_;            // if not 0, that command instead needs this entry applied
+      log_full_at_;      // the commit index when a command exceeded uncommitted_bytes_max
+  Index awaited_index_;  // if not 0, that command instead needs this entry applied
+  // That command waits for history to be erased, which may take longer than a lease's TTL. So only transactions queue.
+  bool is_erasing_ = false;
   bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
   // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;

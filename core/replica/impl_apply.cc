@@ -25,7 +25,7 @@ void Replica::Impl::ProcessAfterInput() {
   ApplyCommitted();
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
-  CompactIfDue();  // before held commands fill the log again
+  CompactIfDue(node_.LacksSpace());  // before held commands fill the log again
   EvictSessionsIfDue();
   ReleaseHeld();
   reads_.RetryLeaderless(node_, requests_);
@@ -46,8 +46,8 @@ kv::Credentials Replica::Impl::OwnCredentials() const {
 }
 
 // reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
-void Replica::Impl::CompactIfDue() {
-  const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
+void Replica::Impl::CompactIfDue(bool lacks_space) {
+  const std::uint64_t free_bytes = lacks_space ? 0 : reserve_.left();
   const std::optional<Revision> compact_to =
       retention_.DueCompaction(machine_, free_bytes, node_.now(), BytesBesideHistory());
   if (!compact_to || node_.role() != raft::Role::kLeader) {
@@ -104,6 +104,9 @@ void Replica::Impl::ResumeConfirmed() {
 }
 
 void Replica::Impl::ReleaseHeld() {
+  if (MayServeLocalState()) {
+    reads_.ServeLocally(applied(), requests_);
+  }
   if (MayStartWatches()) {
     watches_.Release(machine_, node_.now());
   }
@@ -116,6 +119,7 @@ void Replica::Impl::ReleaseHeld() {
   if (has_new_space) {
     log_full_at_.reset();
     awaited_index_ = {};
+    is_erasing_ = false;
   }
   const bool releases_forwards = has_new_space || !BlocksWrites();
   if (releases_forwards && is_forwards_turn_) {
@@ -267,9 +271,12 @@ void Replica::Impl::RequestMaintenanceIfDue() {
 }
 
 void Replica::Impl::TickIfDue(Instant now) {
-  if (now < clock_.NextTick(node_, machine_)) {
-    return;
+  if (now >= clock_.NextTick(node_, machine_)) {
+    Tick(now);
   }
+}
+
+void Replica::Impl::Tick(Instant now) {
   // An empty transaction is a no-op that every release can decode.
   const auto proposed = node_.Propose(kv::EncodeCommand(kv::Transact()), now);
   if (std::holds_alternative<raft::LogPosition>(proposed)) {

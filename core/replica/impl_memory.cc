@@ -59,6 +59,9 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
   if (pending != 0) {
     return Fit::kUnknownUntilApplied;
   }
+  if (EraseHistory()) {
+    return Fit::kUnknownUntilErased;
+  }
   if (LastingIndexBytes() >= max) {
     if (disk_) {
       MeasureSpace(*disk_, node_.now());  // reports the shortage
@@ -67,6 +70,23 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
   }
   // One command may cross the limit a little, or the index would never count as full.
   return std::min(used, max) + bytes <= max + config_.memory_bytes_max / 32 ? Fit::kYes : Fit::kNo;
+}
+
+bool Replica::Impl::EraseHistory() {
+  const kv::History& history = machine_.store().history();
+  const std::uint64_t past = history.version_count() - history.size();
+  if (history.bytes() / (history.version_count() + 1) * past < config_.index_bytes_max / 16) {
+    return false;
+  }
+  if (!history.is_sweeping()) {
+    if (history.compacted() == machine_.revision()) {
+      return false;  // see LastingIndexBytes()
+    }
+    CompactIfDue(/*lacks_space=*/true);
+  } else if (applied() == node_.log().last_index()) {
+    Tick(node_.now());  // each entry erases some
+  }
+  return applied() < node_.log().last_index();
 }
 
 void Replica::Impl::CountMemory() {

@@ -221,7 +221,8 @@ void Replica::Impl::ProposeOrForward(Request&& request, kv::Command&& command, I
   }
 }
 
-Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog() {
+Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog(bool is_erasing) {
+  is_erasing_ = is_erasing;
   log_full_at_ = node_.commit_index();
   awaited_index_ = node_.log().last_index();
   return std::nullopt;
@@ -235,10 +236,10 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
   if (node_.role() != raft::Role::kLeader) {
     return NotLeaderRefusal(node_.leader());
   }
-  if (IsLogFull()) {
+  const auto* transact = std::get_if<kv::Transact>(&command);
+  if (IsLogFull() && (transact != nullptr || !is_erasing_)) {
     return std::nullopt;
   }
-  const auto* transact = std::get_if<kv::Transact>(&command);
   // A retry (same session and sequence number) waits for its existing entry, unless that has started to apply.
   if (const auto position =
           transact == nullptr
@@ -252,9 +253,9 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
   }
   const std::uint64_t growth = memory_.has_limit() ? IndexGrowth::Of(command) : 0;
   const Fit fit = growth == 0 || node_.LacksSpace() ? Fit::kYes : FitsIndex(growth);
-  if ((fit == Fit::kUnknownUntilApplied || (transact != nullptr && LogOutrunsApplying())) &&
+  if (((fit != Fit::kYes && fit != Fit::kNo) || (transact != nullptr && LogOutrunsApplying())) &&
       !node_.is_transferring()) {
-    return AwaitAppliedLog();
+    return AwaitAppliedLog(fit == Fit::kUnknownUntilErased);
   }
   if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command)))) {
     return refuse(RefusalKind::kNoSpace,
@@ -338,7 +339,9 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) cons
 }
 
 void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now) {
-  if (IsLogFull()) {  // saves decoding the whole queue after each commit
+  // Saves decoding the whole queue after each commit. A command for a lease is far shorter.
+  constexpr std::size_t kShortCommandBytes = 1024;
+  if (IsLogFull() && (!is_erasing_ || received.forward.command.size() > kShortCommandBytes)) {
     return forwarding_.Hold(std::move(received), node_);
   }
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};

@@ -185,6 +185,12 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
     case Consistency::kSerializable:
       read_index = applied;
       awaited.path = ReadPath::kLocal;
+      if (!applied) {
+        if (unconfirmed_.size() > 2 * requests.size()) {
+          std::erase_if(unconfirmed_, [&](RequestId id) { return !requests.IsPending(id); });
+        }
+        unconfirmed_.push_back(request.id);
+      }
       break;
     case Consistency::kBoundedStaleness:
       read_index = node.FreshIndex(awaited.read.max_age, now);
@@ -198,6 +204,24 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
   } else if (!node.Read(request.id, now)) {
     LostLeader(request.id, node.leader(), requests);
   }
+}
+
+void WaitingReads::ServeLocally(Index applied, Requests& requests) {
+  if (unconfirmed_.empty()) {
+    return;
+  }
+  for (const RequestId id : std::exchange(unconfirmed_, {})) {
+    AwaitsRead* const awaited = requests.FindRead(id);
+    if (awaited != nullptr && (!awaited->index || *awaited->index > applied)) {
+      awaited->path = ReadPath::kLocal;
+      awaited->index = applied;
+      confirmed_.emplace(applied, id);
+    }
+  }
+  std::erase_if(confirmed_, [&](const auto& each) {
+    const AwaitsRead* const awaited = requests.FindRead(each.second);
+    return awaited != nullptr && awaited->index != each.first;
+  });
 }
 
 void WaitingReads::AwaitReadBarrier(Request request, raft::Node& node, Requests& requests) {
@@ -300,14 +324,18 @@ bool WaitingReads::MustRetryLeaderless(const raft::Node& node) const {
 
 void WaitingReads::HandleReadIndexes(const raft::NodeEffects& from_node, NodeId leader,
                                      Requests& requests) {
+  const auto find_waiting = [&requests](RequestId id) {
+    AwaitsRead* const awaited = requests.FindRead(id);
+    return awaited != nullptr && !awaited->index ? awaited : nullptr;  // see ServeLocally()
+  };
   for (const RequestId request : from_node.refused_reads) {
-    if (requests.IsPending(request)) {
+    if (find_waiting(request) != nullptr) {
       LostLeader(request, leader, requests);
     }
   }
   for (const raft::ReadyReads& ready : from_node.ready_reads) {
     for (const RequestId request : ready.requests) {
-      if (AwaitsRead* const awaited = requests.FindRead(request)) {
+      if (AwaitsRead* const awaited = find_waiting(request)) {
         awaited->path = ready.forwarded ? ReadPath::kForwarded : ReadPath::kQuorum;
         awaited->index = ready.read_index;
         confirmed_.emplace(ready.read_index, request);

@@ -41,6 +41,10 @@ class WaitingReads {
   void Submit(Request request, raft::Node& node, std::optional<Index> applied, Instant now,
               Requests& requests);
 
+  // Serves the serializable reads that wait for the leader's confirmation at `applied` instead. That needs no leader,
+  // and the leader's index may be a whole snapshot away.
+  void ServeLocally(Index applied, Requests& requests);
+
   // Holds a request until a linearizable read could be served. TakeResumed() then returns it.
   void AwaitReadBarrier(Request request, raft::Node& node, Requests& requests);
   std::vector<Request> TakeResumed(Requests& requests);
@@ -129,6 +133,7 @@ class WaitingReads {
   std::uint64_t last_client_ = 0;
   std::vector<RequestId> between_entries_;  // reads that wait for the current entry to finish
   std::vector<RequestId> leaderless_;
+  std::vector<RequestId> unconfirmed_;  // for ServeLocally(); some may have finished
   std::vector<RequestId> resumed_;
   std::set<RequestId> writes_;                 // that have a reservation, or have waited for one
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first

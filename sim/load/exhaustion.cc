@@ -84,21 +84,31 @@ void SendBurstOfKeys(const Contest& contest) {
   }
 }
 
+std::int64_t MemoryOfFillingKey(const Settings& settings) {
+  return static_cast<std::int64_t>(
+      KeyMemoryOf(static_cast<std::uint64_t>(settings.filling_key_bytes)));
+}
+
+// Puts the next keys, and adds them to `keys`.
+etcdserverpb::TxnRequest FillingRequest(const Settings& settings, std::int64_t& keys) {
+  const std::string padding(static_cast<std::size_t>(settings.filling_key_bytes), 'k');
+  etcdserverpb::TxnRequest request;
+  for (int i = 0; i < 16; ++i) {
+    request.add_success()->mutable_request_put()->set_key(
+        absl::StrCat(kFillingPrefix, keys++, "/", padding));
+  }
+  return request;
+}
+
 void ExhaustIndex(LoadClient& client, const Contest& contest) {
   const Settings& settings = contest.settings;
-  const std::string padding(static_cast<std::size_t>(settings.filling_key_bytes), 'k');
-  const auto key_memory = static_cast<std::int64_t>(KeyMemoryOf(padding.size()));
+  const std::int64_t key_memory = MemoryOfFillingKey(settings);
   const std::int64_t share = settings.memory_bytes / 16 * 9;
   std::int64_t keys = 0;
   net::CallStatus status;
   const auto fill_to = [&](std::int64_t bytes) {
     while (status.ok() && keys * key_memory < bytes) {
-      etcdserverpb::TxnRequest request;
-      for (int i = 0; i < 16; ++i) {
-        request.add_success()->mutable_request_put()->set_key(
-            absl::StrCat(kFillingPrefix, keys++, "/", padding));
-      }
-      status = client.Try("KV/Txn", request);
+      status = client.Try("KV/Txn", FillingRequest(settings, keys));
     }
   };
   fill_to(settings.memory_bytes / 3);
@@ -139,6 +149,22 @@ void DeleteAndWriteAgain(LoadClient& client, const Settings& settings) {
   etcdserverpb::PutRequest put;
   put.set_key(kFillingPrefix);
   client.Call("KV/Put", put);
+}
+
+void ReplaceKeys(LoadClient& client, const Settings& settings) {
+  for (std::int64_t keys = 0; keys * MemoryOfFillingKey(settings) < settings.memory_bytes;) {
+    std::vector<std::unique_ptr<net::CallStream>> calls;
+    for (const std::int64_t first = keys;
+         (keys - first) * MemoryOfFillingKey(settings) < settings.memory_bytes / 3;) {
+      calls.push_back(client.Open("KV/Txn", FillingRequest(settings, keys)));
+    }
+    for (const auto& call : calls) {
+      etcdserverpb::TxnResponse response;
+      client.Read(*call, &response);
+    }
+    etcdserverpb::DeleteRangeRequest removal;
+    client.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));
+  }
 }
 
 void ExhaustMemory(const Contest& contest) {

@@ -322,12 +322,15 @@ void Load::StartSteadyWrites(const std::string& member, Duration interval) {
 }
 
 void Load::StartLocalReads(const std::string& member) {
-  Repeat([this, client = Connect(member)]() mutable {
-    pb::RangeRequest request;
-    request.set_key(absl::StrCat(kLoadPrefix, 0));
-    request.set_serializable(true);
-    client.Try("KV/Range", request);
-    process_.Sleep(Milliseconds(10));
+  Repeat([this, client = Connect(member)] {
+    Start([this, own = client]() mutable {
+      pb::RangeRequest request;
+      request.set_key(absl::StrCat(kLoadPrefix, random_.Between(0, settings_.saturated_keys - 1)));
+      request.set_serializable(true);
+      request.set_keys_only(true);
+      own.Try("KV/Range", request);
+    });
+    process_.Sleep(Milliseconds(20));
   });
 }
 

@@ -489,9 +489,13 @@ void Saturation::CheckFullIndex() {
 }
 
 void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
-  // An entry erases a fixed number of versions, which does not shrink with the machine's speed.
+  // The versions that an entry erases, and the bytes of a maintenance step, do not shrink with the machine's speed.
   for (const NodeId id : members_) {
     world_.node(id).machine().latency.MakePerfect();
+  }
+  if (settings_.filling_key_bytes != 0) {
+    RunFor(election_timeout_ * 30);  // a slow step may have begun
+    RunScript(members_.front(), [this](LoadClient& client) { ReplaceKeys(client, settings_); });
   }
   load_.StartDeletingAll();
   AwaitClients();

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -341,6 +342,41 @@ class ReplayChecker : public Checker {
   Index highest_;  // the highest index that any process of the node has applied
 };
 
+// Once a node serves a serializable read from its own state, no earlier one waits for the leader.
+class LocalReadOrderChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { reads_.clear(); }
+
+  // A token or a query may need an entry that is not applied.
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (const auto* const read = std::get_if<Read>(&request.body);
+        read != nullptr && read->consistency == Consistency::kSerializable && !read->query &&
+        request.credentials.proof != kv::Credentials::Proof::kToken &&
+        request.credentials.proof != kv::Credentials::Proof::kJwt) {
+      reads_.insert(request.id);
+    }
+  }
+
+  void Responds(const SimNode& node, const Reply& reply) override {
+    const auto* const result = std::get_if<ReadResult>(&reply.result);
+    if (reads_.erase(reply.id) == 0 || result == nullptr || result->path != ReadPath::kLocal ||
+        reads_.empty()) {
+      return;
+    }
+    node.replica().VisitPending([&](RequestId id, RequestPhase phase) {
+      if (id < reply.id && phase == RequestPhase::kReplication && reads_.contains(id)) {
+        Fail<kAtResponse>("progress", node, "served the serializable read ", reply.id,
+                          ", but the earlier one, ", id, ", still waits for the leader");
+      }
+    });
+  }
+
+ private:
+  std::set<RequestId> reads_;
+};
+
 // What a node believes about the age of its data is true, whether or not a bounded read relies on it.
 class FreshnessChecker : public Checker {
  public:
@@ -510,6 +546,7 @@ void Checkers::AddReadCheckers() {
   AddToEach<LocalReadChecker>();
   AddToEach<ReadChecker>();
   AddToEach<ReplayChecker>();
+  AddToEach<LocalReadOrderChecker>();
   AddToEach<FreshnessChecker>();
   AddToEach<ReadQuorumChecker>();
 }

@@ -2,11 +2,13 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "core/memory/ledger.h"
 #include "tests/core/replica/replicas.h"
@@ -91,6 +93,36 @@ TEST_F(FullIndexTest, ABurstOfWritesFillsTheIndexAndNoMore) {
   EXPECT_LE(cluster_.StatusOf(follower_).index_bytes, kShare + kLimit / 32);
 }
 
+TEST_F(FullIndexTest, WritesWaitForHistoryToBeErased) {
+  cluster_.SetFreeBytes(leader_, 1 << 30);
+  for (int round = 0; round < 4; ++round) {
+    std::vector<RequestId> writes(15);
+    std::ranges::generate(writes, [this] { return SubmitKeys(100); });
+    cluster_.Run(Seconds(1));
+    for (const RequestId id : writes) {
+      ASSERT_NE(cluster_.FindReply<kv::CommandResult>(id), nullptr) << "round " << round;
+    }
+    cluster_.Call(leader_,
+                  kv::Transact{.transaction = {{}, {kv::DeleteRange{{"k", "l"}, true}}, {}}});
+  }
+  EXPECT_LE(cluster_.StatusOf(follower_).index_bytes, kShare);
+}
+
+TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForHistory) {
+  FillTo(kShare * 3 / 4);
+  cluster_.Call(leader_,
+                kv::Transact{.transaction = {{}, {kv::DeleteRange{{"k", "l"}, true}}, {}}});
+  cluster_.Put(leader_, "a", "v");
+  cluster_.Isolate(leader_);  // so nothing is erased
+  SubmitKeys(2000);
+  const auto last = [this] { return cluster_.replica(leader_).node().log().last_index(); };
+  const Index before = last();
+  SubmitKeys(1);
+  EXPECT_EQ(last(), before);
+  cluster_.Submit(leader_, kv::RenewLease{{1}});
+  EXPECT_EQ(last(), before.Next());
+}
+
 TEST_F(FullIndexTest, OneTransactionCannotExceedTheLimit) {
   FillTo(kShare * 3 / 4);
   EXPECT_EQ(cluster_.RefusalOf(SubmitKeys(2000)), RefusalKind::kNoSpace);
@@ -146,6 +178,22 @@ TEST_F(FullIndexTest, ALeaderThatCannotApplyBoundsItsLog) {
 TEST_F(FullIndexTest, ASmallIndexServesReadsDuringAnInstallation) {
   BeginInstallation();
   EXPECT_EQ(ValueOf(ReadLocally()), "old");
+}
+
+TEST_F(FullIndexTest, AReadThatArrivesDuringTheReplayNeedsNoLeaderAfterIt) {
+  cluster_.StallCheckpoints(follower_);
+  cluster_.Put(leader_, "a", "old");
+  cluster_.Run(Seconds(1));
+  cluster_.Restart(follower_);
+  MemoryHold unread = Lend(follower_);  // delays the replay
+  cluster_.Run(Seconds(1));
+  ASSERT_TRUE(cluster_.StatusOf(follower_).is_replaying);
+  cluster_.Isolate(follower_);
+  const RequestId read = ReadLocally();
+  unread.Resize(0);
+  cluster_.Run(Milliseconds(100));
+  ASSERT_TRUE(cluster_.HasReply(read));
+  EXPECT_EQ(ValueOf(read), "old");
 }
 
 TEST_F(FullIndexTest, ALargeIndexIsUnloadedAndReadsAndWatchesWait) {
