@@ -112,6 +112,9 @@ test('compare_traces', import('python').find_installation('python3'),
 test('alerts', debian_python, args : [pytest_args, files('repo/alerts_test.py')],
   protocol : 'tap', timeout : 1200)
 
+test('unwind table', debian_python, args : [pytest_args, files('repo/unwind_table_test.py')],
+  protocol : 'tap', depends : lockstep_sim)
+
 # What each room may use, by its includes and by what its object files import.
 test('layers', import('python').find_installation('python3'),
   args : [files('repo/layers_test.py'), meson.project_source_root(), core_lib, core_proto_lib,

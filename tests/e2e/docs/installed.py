@@ -1,7 +1,6 @@
 """Builds the manual's examples: with the libraries as `meson install` installs them, or as a Meson subproject."""
 
 import re
-import shutil
 
 from harness import ROOT, run
 
@@ -26,8 +25,6 @@ class Installation:
             file.write_text(re.sub('(?m)^prefix=', f'prefix={destination}', file.read_text()))
         self.headers = re.findall('(?m)^prefix=(.*)$', pc_file.read_text())[0] + '/include/lockstep'
         self.env = {'PKG_CONFIG_PATH': str(pc_file.parent)}
-        if shutil.which('mold'):
-            self.env['CXX_LD'] = 'mold'
 
 
 def configure_with_subproject(project, page):
