@@ -68,47 +68,34 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
 }
 
 // Short keys take far more in the index than in the log, so all of them can be in the log before one is applied.
-void SendBurstOfKeys(const Contest& contest) {
-  LoadClient client = contest.connect(false);
+std::vector<std::unique_ptr<net::CallStream>> SendBurstOfKeys(LoadClient& client,
+                                                              std::int64_t index_bytes) {
   std::vector<std::unique_ptr<net::CallStream>> calls;
-  for (std::uint64_t keys = 0;
-       std::cmp_less(keys * KeyMemoryOf(0), contest.settings.memory_bytes / 8);) {
+  for (std::uint64_t keys = 0; std::cmp_less(keys * KeyMemoryOf(0), index_bytes);) {
     etcdserverpb::TxnRequest request;
     for (int i = 0; i < 128; ++i) {
       request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, keys++));
     }
     calls.push_back(client.Open("KV/Txn", request));
   }
-  for (const auto& call : calls) {
-    call->Read(client.process().Now() + Seconds(30));
-  }
-}
-
-std::int64_t MemoryOfFillingKey(const Settings& settings) {
-  return static_cast<std::int64_t>(
-      KeyMemoryOf(static_cast<std::uint64_t>(settings.filling_key_bytes)));
-}
-
-// Puts the next keys, and adds them to `keys`.
-etcdserverpb::TxnRequest FillingRequest(const Settings& settings, std::int64_t& keys) {
-  const std::string padding(static_cast<std::size_t>(settings.filling_key_bytes), 'k');
-  etcdserverpb::TxnRequest request;
-  for (int i = 0; i < 16; ++i) {
-    request.add_success()->mutable_request_put()->set_key(
-        absl::StrCat(kFillingPrefix, keys++, "/", padding));
-  }
-  return request;
+  return calls;
 }
 
 void ExhaustIndex(LoadClient& client, const Contest& contest) {
   const Settings& settings = contest.settings;
-  const std::int64_t key_memory = MemoryOfFillingKey(settings);
+  const std::string padding(static_cast<std::size_t>(settings.filling_key_bytes), 'k');
+  const auto key_memory = static_cast<std::int64_t>(KeyMemoryOf(padding.size()));
   const std::int64_t share = settings.memory_bytes / 16 * 9;
   std::int64_t keys = 0;
   net::CallStatus status;
   const auto fill_to = [&](std::int64_t bytes) {
     while (status.ok() && keys * key_memory < bytes) {
-      status = client.Try("KV/Txn", FillingRequest(settings, keys));
+      etcdserverpb::TxnRequest request;
+      for (int i = 0; i < 16; ++i) {
+        request.add_success()->mutable_request_put()->set_key(
+            absl::StrCat(kFillingPrefix, keys++, "/", padding));
+      }
+      status = client.Try("KV/Txn", request);
     }
   };
   fill_to(settings.memory_bytes / 3);
@@ -118,7 +105,10 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
   list.set_limit(settings.memory_bytes / 5 / settings.saturated_value_bytes);
   const auto unread = contest.connect(true).Open("KV/Range", list);
   fill_to(share - share / 16);
-  SendBurstOfKeys(contest);
+  LoadClient other = contest.connect(false);
+  for (const auto& call : SendBurstOfKeys(other, settings.memory_bytes / 8)) {
+    call->Read(client.process().Now() + Seconds(30));
+  }
   fill_to(settings.memory_bytes);
   if (status.ok() || keys * key_memory < share - share / 4) {
     throw Violation("machine-limits",
@@ -152,13 +142,8 @@ void DeleteAndWriteAgain(LoadClient& client, const Settings& settings) {
 }
 
 void ReplaceKeys(LoadClient& client, const Settings& settings) {
-  for (std::int64_t keys = 0; keys * MemoryOfFillingKey(settings) < settings.memory_bytes;) {
-    std::vector<std::unique_ptr<net::CallStream>> calls;
-    for (const std::int64_t first = keys;
-         (keys - first) * MemoryOfFillingKey(settings) < settings.memory_bytes / 3;) {
-      calls.push_back(client.Open("KV/Txn", FillingRequest(settings, keys)));
-    }
-    for (const auto& call : calls) {
+  for (int round = 0; round < 2; ++round) {
+    for (const auto& call : SendBurstOfKeys(client, settings.memory_bytes / 5 * 2)) {
       etcdserverpb::TxnResponse response;
       client.Read(*call, &response);
     }

@@ -14,7 +14,7 @@ void ExhaustMemory(const Contest& contest);
 void LogEmptyDeletes(LoadClient& client, const Settings& settings);
 // Deletes those keys. Throws Violation if the limit outlasts its cause.
 void DeleteAndWriteAgain(LoadClient& client, const Settings& settings);
-// Adds and deletes keys, so that the history alone would fill the index. Throws Violation if a write fails.
+// Adds and deletes keys, so that they fit the index only without their history. Throws Violation if a write fails.
 void ReplaceKeys(LoadClient& client, const Settings& settings);
 // As ExhaustMemory() and DeleteAndWriteAgain(), with values that cannot be compressed.
 // REQUIRES: settings.disk_bytes != 0.

@@ -469,14 +469,25 @@ void Saturation::CheckFullIndex() {
   AwaitClients();
   const NodeId leader = world_.Leader();
   if (settings_.spills_log != 2 && members_.size() >= 3) {
-    // A follower replaces its full index with a snapshot.
+    // A follower loads its full index, and later replaces it with a snapshot while it serves reads.
     const NodeId absent = members_[members_.front() == leader ? 1 : 0];
     FaultFreePeriod& fault_free = world_.node(leader).machine().world.fault_free;
     fault_free.BeginDisturbance();
     world_.node(absent).Crash();
+    world_.node(absent).Start();
+    AwaitRecovery();
+    const auto for_its_links = [&](void (Network::*change)(NodeId, NodeId)) {
+      for (const NodeId peer : members_) {
+        if (peer != absent) {
+          (world_.network().*change)(absent, peer);
+          (world_.network().*change)(peer, absent);
+        }
+      }
+    };
+    for_its_links(&Network::Cut);
     RunFor(election_timeout_ * 3);
     RunScript(leader, [this](LoadClient& client) { LogEmptyDeletes(client, settings_); });
-    world_.node(absent).Start();
+    for_its_links(&Network::Mend);
     load_.StartLocalReads(world_.node(absent).addresses().client.ToString());
     RunFor(election_timeout_ * 3 +
            Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);
