@@ -99,7 +99,7 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
     }
   };
   fill_to(settings.memory_bytes / 3);
-  CompeteForLastMemory(contest, settings.memory_bytes / 2 - keys * key_memory);
+  CompeteForLastMemory(contest, share - keys * key_memory);
   // The index grows into the memory of an unread list.
   etcdserverpb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
   list.set_limit(settings.memory_bytes / 5 / settings.saturated_value_bytes);

@@ -430,10 +430,15 @@ void SimDriver::LoadValues(std::vector<ValuesWanted> wanted) {
   for (ValuesWanted& each : wanted) {
     machine_.world.probes.Count(Probe::kValuesLoaded);
     ++loads_in_flight_;
-    machine_.process().Post(machine_.latency.DrawLoad(),
-                            [this, job = std::move(each), loader = ++loads_ % 2]() mutable {
-                              Load(std::move(job), loader);
-                            });
+    // Each loader keeps a connection from its first load on. If those were rounds apart, it would look like a leak.
+    const bool opens_both = loads_ == 0 && machine_.services().settings().memory_bytes_max != 0;
+    machine_.process().Post(machine_.latency.DrawLoad(), [this, opens_both, job = std::move(each),
+                                                          loader = ++loads_ % 2]() mutable {
+      if (!opens_both || machine_.must_stop() ||
+          Succeeded(storage::Load({}, files_, 1 - loader).status(), "loading values")) {
+        Load(std::move(job), loader);
+      }
+    });
   }
 }
 

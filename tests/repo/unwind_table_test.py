@@ -1,5 +1,5 @@
-"""An exception finds its handler by a binary search in .eh_frame_hdr. If a linker lists an address twice, the search may
-find an empty function instead of the one that throws, and the program aborts."""
+"""An exception finds its handler by a binary search in .eh_frame_hdr. If a linker lists an address twice, the search
+may find an empty function instead of the one that throws, and the program aborts."""
 
 import re
 import struct
