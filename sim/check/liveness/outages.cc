@@ -36,9 +36,12 @@ class WarningChecker : public Checker {
     const std::optional<SimTime> lost = node.machine().world.network.last_lost_forward();
     const bool was_cut_off =
         settings.reports_losses == 0 && lost && node.now() < *lost + timeout * 9;
-    const bool may_time_out =
-        (settings.loss_permille + settings.mangle_permille > 0 || was_cut_off) &&
+    const bool follows_faults =
         node.now() < SimTime{} + Microseconds(settings.fault_phase_us) + timeout * 9;
+    // A lasting cut may end later than the other faults.
+    const bool may_time_out =
+        follows_faults ? settings.loss_permille + settings.mangle_permille > 0 || was_cut_off
+                       : was_cut_off && !liveness.Covers(*lost);
     if (event == "slow-request" &&
         (may_time_out || HasAction(context_.plan, ClientAction::kStalledClient))) {
       return;
