@@ -323,8 +323,7 @@ void Saturation::CheckLevelsOff(const SimNode& node, const std::vector<Usage>& r
   };
   check("bytes of memory", &Usage::heap_bytes, 512 << 10);
   check("bytes of files", &Usage::disk_bytes, 256 << 10);
-  // Two loaders and the view for snapshots each open two files at their first use, and keep them.
-  check("open files", &Usage::open_files, 6);
+  check("open files", &Usage::open_files, 4);
   check("bytes in the ledger's account for data", &Usage::data_account, 1 << 10);
   check("bytes in the ledger's account for Raft", &Usage::raft_account, 128 << 10);
 }
