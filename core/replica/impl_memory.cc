@@ -49,6 +49,12 @@ void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
   }
 }
 
+bool Replica::Impl::PutsOutrunApplying() {
+  constexpr std::uint64_t kPutsPerSliceUnit = 64;  // 256 slices of work
+  return growth_.Pending(node_, applied()) / kv::History::GrowthOfPut(0) >
+         kPutsPerSliceUnit * config_.slice_units;
+}
+
 Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
   const std::uint64_t pending = growth_.Pending(node_, applied());
   const std::uint64_t used = IndexBytes();

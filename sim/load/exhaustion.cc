@@ -120,6 +120,43 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
 
 }  // namespace
 
+void GetDuringBurst(const Contest& contest) {
+  constexpr std::int64_t kPutsPerCall = 128;
+  const std::int64_t puts_max = 64 * contest.settings.slice_units + kPutsPerCall;
+  etcdserverpb::TxnRequest request;
+  for (int i = 0; i < kPutsPerCall; ++i) {
+    request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, i));
+  }
+  LoadClient writer = contest.connect(false);
+  LoadClient reader = contest.connect(false);
+  const auto get_revision = [&reader] {
+    etcdserverpb::RangeRequest get;
+    etcdserverpb::RangeResponse response;
+    get.set_key(kFillingPrefix);
+    reader.Call("KV/Range", get, &response);
+    return response.header().revision();
+  };
+  std::int64_t revision = get_revision();
+  std::vector<std::unique_ptr<net::CallStream>> calls;
+  while (std::ssize(calls) * kPutsPerCall < 4 * puts_max) {
+    calls.push_back(writer.Open("KV/Txn", request));
+  }
+  for (const auto& call : calls) {
+    while (!call->status()) {
+      const std::int64_t before = std::exchange(revision, get_revision());
+      if (const std::int64_t puts = (revision - before) * kPutsPerCall; puts > 2 * puts_max) {
+        throw Violation("fairness", absl::StrCat("a get waited for ", puts,
+                                                 " puts of another client, but a leader admits ",
+                                                 puts_max, " at a time"));
+      }
+      call->Read(reader.process().Now() + Milliseconds(1));
+    }
+  }
+  etcdserverpb::DeleteRangeRequest removal;
+  writer.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));
+  CompactAllHistory(writer);
+}
+
 void LogEmptyDeletes(LoadClient& client, const Settings& settings) {
   constexpr std::int64_t kKeyBytes = 4000;
   etcdserverpb::TxnRequest request;

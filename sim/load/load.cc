@@ -384,6 +384,12 @@ void Load::StartExhaustingMemory() {
   });
 }
 
+void Load::StartGetsDuringBurst(const std::string& leader) {
+  Start([this, leader] {
+    GetDuringBurst({settings_, kLoadPrefix, std::bind_front(&Load::Connect, this, leader)});
+  });
+}
+
 void Load::StartExhaustingDisk() {
   Start([this, client = Connect(members_.front())]() mutable {
     ExhaustDisk(client, settings_, random_);

@@ -61,7 +61,19 @@ SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store
       files_(&store_, machine.disk, value_file_bytes_min),
       role_before_(this->replica().node().role()),
       commit_before_(this->replica().node().commit_index()),
-      last_input_at_(LocalTime()) {}
+      last_input_at_(LocalTime()) {
+  // Each loader keeps a connection from its first load on. If that came late, it would look like a leak.
+  if (this->replica().memory().has_limit()) {
+    machine_.process().Post({}, [this] {
+      for (const std::size_t loader : {0U, 1U}) {
+        if (is_stopped_ || machine_.must_stop() ||
+            !Succeeded(storage::Load({}, files_, loader).status(), "loading values")) {
+          return;
+        }
+      }
+    });
+  }
+}
 
 // ---- The inbox
 
@@ -430,15 +442,10 @@ void SimDriver::LoadValues(std::vector<ValuesWanted> wanted) {
   for (ValuesWanted& each : wanted) {
     machine_.world.probes.Count(Probe::kValuesLoaded);
     ++loads_in_flight_;
-    // Each loader keeps a connection from its first load on. If those were rounds apart, it would look like a leak.
-    const bool opens_both = loads_ == 0 && machine_.services().settings().memory_bytes_max != 0;
-    machine_.process().Post(machine_.latency.DrawLoad(), [this, opens_both, job = std::move(each),
-                                                          loader = ++loads_ % 2]() mutable {
-      if (!opens_both || machine_.must_stop() ||
-          Succeeded(storage::Load({}, files_, 1 - loader).status(), "loading values")) {
-        Load(std::move(job), loader);
-      }
-    });
+    machine_.process().Post(machine_.latency.DrawLoad(),
+                            [this, job = std::move(each), loader = ++loads_ % 2]() mutable {
+                              Load(std::move(job), loader);
+                            });
   }
 }
 

@@ -465,9 +465,13 @@ void Saturation::CheckBurst() {
 }
 
 void Saturation::CheckFullIndex() {
+  const NodeId leader = world_.Leader();
+  if (settings_.work_unit_ns != 0) {
+    load_.StartGetsDuringBurst(world_.node(leader).addresses().client.ToString());
+    AwaitClients();
+  }
   load_.StartExhaustingMemory();
   AwaitClients();
-  const NodeId leader = world_.Leader();
   if (settings_.spills_log != 2 && members_.size() >= 3) {
     // A follower loads its full index, and later replaces it with a snapshot while it serves reads.
     const NodeId absent = members_[members_.front() == leader ? 1 : 0];

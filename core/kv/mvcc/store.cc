@@ -58,6 +58,8 @@ bool Compare(const Version* version, const ConditionView& condition, std::uint32
 
 // What a put or a delete costs beyond finding its key.
 constexpr std::uint64_t kChangeUnits = 3;
+// How far a range delete looks ahead. Neighboring keys have distant buckets, so each would miss the CPU cache.
+constexpr std::size_t kPrefetchedDeletes = 8;
 
 KeyRange RangeOf(const OperationView& operation) {
   return {std::string(operation.key), std::string(operation.end)};
@@ -480,8 +482,12 @@ Task<> Store::DeleteRange(const OperationView& removal, Execution& execution,
   if (result != nullptr) result->deleted = found.size();
   if (wants_previous) result->previous.reserve(found.size());
   std::string name;  // a delete may free the key itself
-  for (const Key* key : found) {
+  for (std::size_t i = 0; i < found.size(); ++i) {
     co_await work.Pause();
+    if (i + kPrefetchedDeletes < found.size()) {
+      history_.PrefetchBucket(History::HashOf(found[i + kPrefetchedDeletes]->key()));
+    }
+    const Key* const key = found[i];
     work.CountItem();
     work.Spend(kChangeUnits);
     if (wants_previous) work.Fill(*key->newest, &result->previous.emplace_back());

@@ -123,6 +123,35 @@ TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForHistory) {
   EXPECT_EQ(last(), before.Next());
 }
 
+TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsRenewalsPass) {
+  Replicas cluster(3, [](ReplicaConfig& config) {
+    WithIncarnations(config);
+    config.memory_bytes_max = 1 << 30;
+    config.slice_units = 2;  // admits 128 puts
+  });
+  const std::uint64_t leader = cluster.Leader();
+  cluster.Put(leader, "a", "v");
+  const auto last = [&] { return cluster.replica(leader).node().log().last_index().value; };
+  const std::uint64_t before = last();
+  kv::Transaction puts;
+  while (puts.then.size() < 50) {
+    puts.then.emplace_back(kv::Put{"k" + std::to_string(puts.then.size()), "v"});
+  }
+  cluster.Isolate(leader);  // so nothing is applied
+  std::vector<RequestId> writes(10);
+  std::ranges::generate(writes, [&] {
+    return cluster.Submit(leader, kv::Transact{.transaction = puts}, Seconds(30));
+  });
+  EXPECT_EQ(last(), before + 3);
+  cluster.Submit(leader, kv::RenewLease{{1}});
+  EXPECT_EQ(last(), before + 4);
+  cluster.Heal();
+  cluster.Run(Seconds(10));
+  for (const RequestId id : writes) {
+    EXPECT_NE(cluster.FindReply<kv::CommandResult>(id), nullptr);
+  }
+}
+
 TEST_F(FullIndexTest, OneTransactionCannotExceedTheLimit) {
   FillTo(kShare * 3 / 4);
   EXPECT_EQ(cluster_.RefusalOf(SubmitKeys(2000)), RefusalKind::kNoSpace);
