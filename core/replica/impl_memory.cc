@@ -50,9 +50,9 @@ void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
 }
 
 bool Replica::Impl::PutsOutrunApplying() {
-  constexpr std::uint64_t kPutsPerSliceUnit = 64;  // 256 slices of work
-  return growth_.Pending(node_, applied()) / kv::History::GrowthOfPut(0) >
-         kPutsPerSliceUnit * config_.slice_units;
+  constexpr std::uint64_t kGrowthMax = 16 << 20;  // about 60,000 short keys
+  return growth_.PendingOfOwnTerm(node_, applied()) >
+         std::min(kGrowthMax, config_.memory_bytes_max / 8);
 }
 
 Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {

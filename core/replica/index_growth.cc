@@ -42,12 +42,17 @@ std::uint64_t IndexGrowth::Pending(const raft::Node& leader, Index applied) {
     // The entries of earlier leaders may consist of the smallest puts.
     constexpr std::uint64_t kPutBytesMin = 8;
     last_ = leader.log().last_index();
-    bytes_ = leader.log().bytes() / kPutBytesMin * kv::History::GrowthOfPut(0);
+    bytes_ = inherited_bytes_ = leader.log().bytes() / kPutBytesMin * kv::History::GrowthOfPut(0);
   }
   if (applied >= last_) {
-    bytes_ = 0;
+    bytes_ = inherited_bytes_ = 0;
   }
   return bytes_;
+}
+
+std::uint64_t IndexGrowth::PendingOfOwnTerm(const raft::Node& leader, Index applied) {
+  const std::uint64_t bytes = Pending(leader, applied);
+  return bytes - inherited_bytes_;
 }
 
 void IndexGrowth::Proposed(Index index, std::uint64_t bytes) {

@@ -20,12 +20,15 @@ class IndexGrowth {
   // Returns an upper bound for the entries after `applied`. It drops to 0 once all that were counted are applied.
   // REQUIRES: `leader` leads.
   std::uint64_t Pending(const raft::Node& leader, Index applied);
+  // The same, without the entries of earlier leaders, for which that bound is far too high.
+  std::uint64_t PendingOfOwnTerm(const raft::Node& leader, Index applied);
   void Proposed(Index index, std::uint64_t bytes);
 
  private:
   Term term_;
   Index last_;  // of the entries that bytes_ counts
   std::uint64_t bytes_ = 0;
+  std::uint64_t inherited_bytes_ = 0;  // the part of bytes_ that is of earlier terms
 };
 
 }  // namespace lockstep

@@ -68,6 +68,10 @@ void PrintPlanSummary(const Plan& plan) {
                late == 0   ? ""
                : late == 1 ? "; 1 later one is ignored"
                            : absl::StrFormat("; %d later ones are ignored", late));
+  if (settings.saturated_rounds != 0) {
+    absl::PrintF("saturation  %s of load after the faults\n",
+                 Counted(static_cast<std::uint64_t>(settings.saturated_rounds), "round"));
+  }
 }
 
 // Describes whether a passing run has checked liveness.

@@ -122,7 +122,8 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
 
 void GetDuringBurst(const Contest& contest) {
   constexpr std::int64_t kPutsPerCall = 128;
-  const std::int64_t puts_max = 64 * contest.settings.slice_units + kPutsPerCall;
+  const std::int64_t puts_max =
+      std::min<std::int64_t>(contest.settings.memory_bytes / 8, 16 << 20) / 256 + kPutsPerCall;
   etcdserverpb::TxnRequest request;
   for (int i = 0; i < kPutsPerCall; ++i) {
     request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, i));

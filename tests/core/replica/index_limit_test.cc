@@ -126,15 +126,15 @@ TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForHistory) {
 TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsRenewalsPass) {
   Replicas cluster(3, [](ReplicaConfig& config) {
     WithIncarnations(config);
-    config.memory_bytes_max = 1 << 30;
-    config.slice_units = 2;  // admits 128 puts
+    config.memory_bytes_max = 1 << 20;  // admits about 450 puts
+    config.limits.transaction_operations_max = 200;
   });
   const std::uint64_t leader = cluster.Leader();
   cluster.Put(leader, "a", "v");
   const auto last = [&] { return cluster.replica(leader).node().log().last_index().value; };
   const std::uint64_t before = last();
   kv::Transaction puts;
-  while (puts.then.size() < 50) {
+  while (puts.then.size() < 200) {
     puts.then.emplace_back(kv::Put{"k" + std::to_string(puts.then.size()), "v"});
   }
   cluster.Isolate(leader);  // so nothing is applied
