@@ -466,7 +466,10 @@ void Saturation::CheckBurst() {
 
 void Saturation::CheckFullIndex() {
   const NodeId leader = world_.Leader();
-  if (settings_.work_unit_ns != 0) {
+  // The burst leaves history. Freeing a segment of versions is one step, which does not shrink with the plan's slices.
+  constexpr std::int64_t kSegmentUnitsMax = 2048;
+  if (settings_.work_unit_ns != 0 &&
+      Duration{settings_.work_unit_ns * kSegmentUnitsMax} < election_timeout_ / 2) {
     load_.StartGetsDuringBurst(world_.node(leader).addresses().client.ToString());
     AwaitClients();
   }

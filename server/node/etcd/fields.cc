@@ -73,6 +73,13 @@ void FieldsTail::Add(int field, std::vector<kv::KeyValue> keys) {
   runs_.push_back({.encoded = {}, .field = field, .keys = std::move(keys)});
 }
 
+void FieldsTail::Add(FieldsTail&& other) {
+  bytes_ += std::exchange(other.bytes_, 0);
+  for (Run& run : std::exchange(other.runs_, {})) {
+    runs_.push_back(std::move(run));
+  }
+}
+
 void FieldsTail::AppendPiece(std::string* message) {
   const std::size_t begin = message->size();
   message->reserve(begin + std::min(bytes_, 2 * piece_bytes_));

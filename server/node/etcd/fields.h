@@ -36,6 +36,8 @@ class FieldsTail final : public rpc::MessageTail {
 
   void Add(std::string encoded);
   void Add(int field, std::vector<kv::KeyValue> keys);
+  // REQUIRES: no piece of `other` was appended.
+  void Add(FieldsTail&& other);
 
   std::size_t bytes() const override { return bytes_; }
   void AppendPiece(std::string* message) override;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <limits>
 #include <set>
 #include <string>
@@ -242,36 +243,49 @@ void EncodeCount(const kv::RangeResult& result, pb::RangeResponse* out) {
   out->set_count(static_cast<std::int64_t>(result.count));
 }
 
-// Returns the result's list of keys, or null if it has none.
-std::vector<kv::KeyValue>* KeysOf(kv::OperationResult& result) {
-  if (auto* range = std::get_if<kv::RangeResult>(&result)) {
-    return &range->found;
+using KeyLists = std::deque<std::vector<kv::KeyValue>>;
+
+// Takes one list of keys, which may be empty, from each operation that is not a transaction.
+void TakeKeys(kv::TransactionResult& result, KeyLists* lists) {
+  for (kv::OperationResult& each : result.results) {
+    if (auto* nested = std::get_if<kv::NestedResult>(&each)) {
+      TakeKeys(nested->result.front(), lists);
+    } else if (auto* range = std::get_if<kv::RangeResult>(&each)) {
+      lists->emplace_back().swap(range->found);
+    } else if (auto* removal = std::get_if<kv::DeleteRangeResult>(&each)) {
+      lists->emplace_back().swap(removal->previous);
+    } else {
+      lists->emplace_back();
+    }
   }
-  auto* removal = std::get_if<kv::DeleteRangeResult>(&result);
-  return removal == nullptr ? nullptr : &removal->previous;
 }
 
-// Appends `response` to the tail of a TxnResponse, with `keys` as its list of keys.
-void AddResponse(const pb::ResponseOp& response, std::vector<kv::KeyValue> keys, FieldsTail* tail) {
-  std::string head;
-  if (keys.empty()) {
-    AppendMessage(pb::TxnResponse::kResponsesFieldNumber, response.SerializeAsString(), &head);
-    tail->Add(std::move(head));
-    return;
+// Moves the responses of `txn` to `tail`, and gives them the next lists of TakeKeys().
+void MoveResponses(pb::TxnResponse* txn, KeyLists* lists, FieldsTail* tail) {
+  for (pb::ResponseOp& response : *txn->mutable_responses()) {
+    FieldsTail last(0);  // the last fields of the response
+    std::string rest;
+    if (response.has_response_txn()) {
+      MoveResponses(response.mutable_response_txn(), lists, &last);
+      rest = response.response_txn().SerializeAsString();
+    } else {
+      const bool is_range = response.has_response_range();
+      last.Add(is_range ? int{pb::RangeResponse::kKvsFieldNumber}
+                        : int{pb::DeleteRangeResponse::kPrevKvsFieldNumber},
+               std::move(lists->front()));
+      lists->pop_front();
+      rest = is_range                      ? response.response_range().SerializeAsString()
+             : response.has_response_put() ? response.response_put().SerializeAsString()
+                                           : response.response_delete_range().SerializeAsString();
+    }
+    const std::size_t length = rest.size() + last.bytes();
+    std::string head;
+    AppendMessageHead(pb::TxnResponse::kResponsesFieldNumber, MessageFieldBytes(length), &head);
+    AppendMessageHead(response.response_case(), length, &head);
+    tail->Add(head + rest);
+    tail->Add(std::move(last));
   }
-  const bool is_range = response.has_response_range();
-  const std::string rest = is_range ? response.response_range().SerializeAsString()
-                                    : response.response_delete_range().SerializeAsString();
-  std::size_t length = rest.size();
-  for (const kv::KeyValue& key_value : keys) {
-    length += KeyValueFieldBytes(key_value);
-  }
-  AppendMessageHead(pb::TxnResponse::kResponsesFieldNumber, MessageFieldBytes(length), &head);
-  AppendMessageHead(response.response_case(), length, &head);
-  tail->Add(head + rest);
-  tail->Add(is_range ? int{pb::RangeResponse::kKvsFieldNumber}
-                     : int{pb::DeleteRangeResponse::kPrevKvsFieldNumber},
-            std::move(keys));
+  txn->clear_responses();
 }
 
 }  // namespace
@@ -382,30 +396,26 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
                                                  std::size_t piece_bytes,
                                                  const PrevKvFilter& filter, pb::TxnResponse* out) {
-  const bool is_large = kv::PayloadOf(result) > piece_bytes;
-  std::vector<std::vector<kv::KeyValue>> lists(is_large ? result.results.size() : 0);
-  for (std::size_t i = 0; i < lists.size(); ++i) {
-    if (std::vector<kv::KeyValue>* const keys = KeysOf(result.results[i])) {
-      lists[i].swap(*keys);
-    }
-  }
-  Encode(result, out);
-  filter.Apply(out);
-  if (!is_large) {
+  if (kv::PayloadOf(result) <= piece_bytes) {
+    Encode(result, out);
+    filter.Apply(out);
     return nullptr;
   }
+  KeyLists lists;
+  TakeKeys(result, &lists);
+  Encode(result, out);
+  filter.Apply(out);
   auto tail = std::make_unique<FieldsTail>(piece_bytes);
-  for (std::size_t i = 0; i < lists.size(); ++i) {
-    AddResponse(out->responses(static_cast<int>(i)), std::move(lists[i]), tail.get());
-  }
-  out->clear_responses();
+  MoveResponses(out, &lists, tail.get());
   return tail;
 }
 
 bool IsEncodedInPieces(const kv::Transaction& transaction) {
   const auto is_whole = [](const kv::Operation& operation) {
     const auto* const put = std::get_if<kv::Put>(&operation);
-    return put != nullptr ? !put->without_previous : std::holds_alternative<kv::Nested>(operation);
+    const auto* const nested = std::get_if<kv::Nested>(&operation);
+    return put != nullptr ? !put->without_previous
+                          : nested != nullptr && !IsEncodedInPieces(nested->transaction.front());
   };
   return std::ranges::none_of(transaction.then, is_whole) &&
          std::ranges::none_of(transaction.otherwise, is_whole);

@@ -64,8 +64,7 @@ class PrevKvFilter {
   std::set<std::pair<bool, int>> puts_;  // the puts with prev_kv, by branch and position
 };
 
-// Like Encode(), but lists of keys go into the returned tail, which may be null. Nested transactions are encoded
-// immediately.
+// Like Encode(), but lists of keys go into the returned tail, which may be null.
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
                                                  std::size_t piece_bytes,
                                                  pb::DeleteRangeResponse* out);

@@ -61,6 +61,32 @@ TEST(EtcdCodecTest, RangeEncodingMatchesProtobuf) {
   }
 }
 
+TEST(EtcdCodecTest, NestedTransactionsAreEncodedInPieces) {
+  const kv::RangeResult range{.found = KeysOfAllSizes()};
+  const kv::TransactionResult innermost{.results = {range}};
+  const kv::TransactionResult inner{
+      .succeeded = true,
+      .results = {kv::PutResult{}, kv::NestedResult{{innermost}}, kv::RangeResult{},
+                  kv::DeleteRangeResult{.deleted = 9, .previous = KeysOfAllSizes()}}};
+  kv::TransactionResult result{
+      .results = {kv::NestedResult{{inner}}, kv::NestedResult{{kv::TransactionResult{}}}, range}};
+  result.revision = {5};
+  pb::TxnResponse expected;
+  Encode(result, &expected);
+  pb::TxnResponse head;
+  const auto tail = EncodeInPieces(result, 64 << 10, {}, &head);
+  std::string written = head.SerializeAsString();
+  ASSERT_EQ(written.size() + tail->bytes(), expected.ByteSizeLong());
+  while (tail->bytes() > 0) {
+    const std::size_t before = written.size();
+    tail->AppendPiece(&written);
+    EXPECT_LT(written.size() - before, 4'000'000U);  // one of the largest values
+  }
+  pb::TxnResponse parsed;
+  ASSERT_TRUE(parsed.ParseFromString(written));
+  EXPECT_TRUE(parsed.SerializeAsString() == expected.SerializeAsString());
+}
+
 TEST(EtcdCodecTest, KeyValueEncodingMatchesProtobuf) {
   for (const kv::KeyValue& key_value : KeysOfAllSizes()) {
     mvccpb::Event expected;
