@@ -309,8 +309,9 @@ class Replica::Impl {
   }
   // Whether the log has so many puts that are not applied that more would delay reads. REQUIRES: this node leads.
   bool PutsOutrunApplying();
-  // Decides on a command that adds `bytes` to the index. REQUIRES: this node leads.
-  enum class Fit : std::uint8_t { kYes, kNo, kUnknownUntilApplied, kUnknownUntilErased };
+  // Decides on a command that adds `bytes` to the index; kUnknown until the present log is applied.
+  // REQUIRES: this node leads.
+  enum class Fit : std::uint8_t { kYes, kNo, kUnknown };
   Fit FitsIndex(std::uint64_t bytes);
   // If much of the index is history, makes the next entries compact and erase it. Returns whether there are such entries.
   bool EraseHistory();
@@ -375,7 +376,7 @@ class Replica::Impl {
     return HoldsWrites() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
   // Whether this node leads, and a command waits for earlier ones to commit. None may overtake it, unless
-  // holds_only_transactions_.
+  // lets_renewals_pass_.
   bool IsLogFull() const {
     return log_full_at_ && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
@@ -417,7 +418,7 @@ class Replica::Impl {
   using Proposal = std::optional<std::variant<raft::LogPosition, Refusal>>;
   Proposal Propose(const kv::Command& command, const kv::Credentials& credentials, Instant now);
   // Holds this command and all later ones until the present log is applied. Returns nullopt.
-  Proposal AwaitAppliedLog(bool holds_only_transactions = false);
+  Proposal AwaitAppliedLog(bool lets_renewals_pass = false);
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
@@ -528,8 +529,8 @@ class Replica::Impl {
   std::optional<Index>
       log_full_at_;      // the commit index when a command exceeded uncommitted_bytes_max
   Index awaited_index_;  // if not 0, that command instead needs this entry applied
-  // Set while history is erased, or a burst of puts is applied. Either may take longer than a lease's TTL.
-  bool holds_only_transactions_ = false;
+  // Only transactions and grants queue behind that command, since a burst of them may outlast a lease's TTL.
+  bool lets_renewals_pass_ = false;
   bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
   // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;

@@ -119,7 +119,7 @@ void Replica::Impl::ReleaseHeld() {
   if (has_new_space) {
     log_full_at_.reset();
     awaited_index_ = {};
-    holds_only_transactions_ = false;
+    lets_renewals_pass_ = false;
   }
   const bool releases_forwards = has_new_space || !BlocksWrites();
   if (releases_forwards && is_forwards_turn_) {

@@ -62,11 +62,8 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
   if (max == 0 || used + pending + bytes <= max) {
     return Fit::kYes;
   }
-  if (pending != 0) {
-    return Fit::kUnknownUntilApplied;
-  }
-  if (EraseHistory()) {
-    return Fit::kUnknownUntilErased;
+  if (pending != 0 || EraseHistory()) {
+    return Fit::kUnknown;
   }
   if (LastingIndexBytes() >= max) {
     if (disk_) {

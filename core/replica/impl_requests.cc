@@ -139,7 +139,7 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
     Administer(std::move(request), now, is_confirmed);
   } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
              (request.waits_for_leader && node_.is_transferring()) ||
-             ((HoldsWrites() || (IsLogFull() && holds_only_transactions_)) &&
+             ((HoldsWrites() || (IsLogFull() && lets_renewals_pass_)) &&
               std::holds_alternative<kv::Transact>(request.body))) {
     held_.Hold(std::move(request), requests_);
   } else {
@@ -222,8 +222,8 @@ void Replica::Impl::ProposeOrForward(Request&& request, kv::Command&& command, I
   }
 }
 
-Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog(bool holds_only_transactions) {
-  holds_only_transactions_ = holds_only_transactions;
+Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog(bool lets_renewals_pass) {
+  lets_renewals_pass_ = lets_renewals_pass;
   log_full_at_ = node_.commit_index();
   awaited_index_ = node_.log().last_index();
   return std::nullopt;
@@ -238,7 +238,8 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
     return NotLeaderRefusal(node_.leader());
   }
   const auto* transact = std::get_if<kv::Transact>(&command);
-  if (IsLogFull() && (transact != nullptr || !holds_only_transactions_)) {
+  if (IsLogFull() && (transact != nullptr || std::holds_alternative<kv::GrantLease>(command) ||
+                      !lets_renewals_pass_)) {
     return std::nullopt;
   }
   // A retry (same session and sequence number) waits for its existing entry, unless that has started to apply.
@@ -253,13 +254,12 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
     return refuse(RefusalKind::kInvalid, std::move(conflict));
   }
   const std::uint64_t growth = memory_.has_limit() ? IndexGrowth::Of(command) : 0;
-  if (transact != nullptr && growth != 0 && !node_.is_transferring() && PutsOutrunApplying()) {
-    return AwaitAppliedLog(/*holds_only_transactions=*/true);
-  }
-  const Fit fit = growth == 0 || node_.LacksSpace() ? Fit::kYes : FitsIndex(growth);
-  if (((fit != Fit::kYes && fit != Fit::kNo) || (transact != nullptr && LogOutrunsApplying())) &&
+  const Fit fit = growth == 0 || node_.LacksSpace()             ? Fit::kYes
+                  : transact != nullptr && PutsOutrunApplying() ? Fit::kUnknown
+                                                                : FitsIndex(growth);
+  if ((fit == Fit::kUnknown || (transact != nullptr && LogOutrunsApplying())) &&
       !node_.is_transferring()) {
-    return AwaitAppliedLog(fit == Fit::kUnknownUntilErased);
+    return AwaitAppliedLog(/*lets_renewals_pass=*/true);
   }
   if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command)))) {
     return refuse(RefusalKind::kNoSpace,
@@ -346,7 +346,7 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   // Saves decoding the whole queue after each commit. A command for a lease is far shorter.
   constexpr std::size_t kShortCommandBytes = 1024;
   if (IsLogFull() &&
-      (!holds_only_transactions_ || received.forward.command.size() > kShortCommandBytes)) {
+      (!lets_renewals_pass_ || received.forward.command.size() > kShortCommandBytes)) {
     return forwarding_.Hold(std::move(received), node_);
   }
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};

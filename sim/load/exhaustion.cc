@@ -118,44 +118,73 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
   }
 }
 
-}  // namespace
-
-void GetDuringBurst(const Contest& contest) {
+// The revisions of successive responses show how many puts each request has waited for.
+void ProbeDuringBurst(const Contest& contest) {
   constexpr std::int64_t kPutsPerCall = 128;
   const std::int64_t puts_max =
       std::min<std::int64_t>(contest.settings.memory_bytes / 8, 16 << 20) / 256 + kPutsPerCall;
+  LoadClient writer = contest.connect(false);
+  LoadClient prober = contest.connect(false);
+  const auto get = [&prober] {
+    etcdserverpb::RangeRequest request;
+    etcdserverpb::RangeResponse response;
+    request.set_key(kFillingPrefix);
+    prober.Call("KV/Range", request, &response);
+    return response.header().revision();
+  };
+  // The renewal of an unknown lease is logged like any other.
+  const auto renew = [&prober] {
+    etcdserverpb::LeaseKeepAliveRequest request;
+    etcdserverpb::LeaseKeepAliveResponse response;
+    request.set_id(INT64_MAX);
+    prober.Read(*prober.Open("Lease/LeaseKeepAlive", request), &response);
+    return response.header().revision();
+  };
+  std::int64_t revision = get();
+  const auto check = [&](const char* request, std::int64_t now) {
+    if (const std::int64_t puts = (now - std::exchange(revision, now)) * kPutsPerCall;
+        puts > 2 * puts_max) {
+      throw Violation("fairness", absl::StrCat(request, " waited for ", puts,
+                                               " puts of another client, but a leader admits ",
+                                               puts_max, " at a time"));
+    }
+  };
   etcdserverpb::TxnRequest request;
   for (int i = 0; i < kPutsPerCall; ++i) {
     request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, i));
   }
-  LoadClient writer = contest.connect(false);
-  LoadClient reader = contest.connect(false);
-  const auto get_revision = [&reader] {
-    etcdserverpb::RangeRequest get;
-    etcdserverpb::RangeResponse response;
-    get.set_key(kFillingPrefix);
-    reader.Call("KV/Range", get, &response);
-    return response.header().revision();
-  };
-  std::int64_t revision = get_revision();
   std::vector<std::unique_ptr<net::CallStream>> calls;
-  while (std::ssize(calls) * kPutsPerCall < 4 * puts_max) {
+  while (std::ssize(calls) * kPutsPerCall < 5 * puts_max) {
     calls.push_back(writer.Open("KV/Txn", request));
   }
   for (const auto& call : calls) {
-    while (!call->status()) {
-      const std::int64_t before = std::exchange(revision, get_revision());
-      if (const std::int64_t puts = (revision - before) * kPutsPerCall; puts > 2 * puts_max) {
-        throw Violation("fairness", absl::StrCat("a get waited for ", puts,
-                                                 " puts of another client, but a leader admits ",
-                                                 puts_max, " at a time"));
-      }
-      call->Read(reader.process().Now() + Milliseconds(1));
+    while (call->Read(prober.process().Now() + Milliseconds(1)) || !call->status()) {
+      check("a get", get());
+      check("a renewal", renew());
     }
   }
+}
+
+}  // namespace
+
+void ProbeDuringBursts(const Contest& contest) {
+  LoadClient client = contest.connect(false);
+  ProbeDuringBurst(contest);
+  // Near its limit, the index decides how many puts the leader admits.
+  const std::string padding(500, 'k');
+  const auto key_memory = static_cast<std::int64_t>(KeyMemoryOf(padding.size()));
+  for (std::int64_t keys = 0; keys * key_memory < contest.settings.memory_bytes / 16 * 7;) {
+    etcdserverpb::TxnRequest request;
+    for (int i = 0; i < 16; ++i) {
+      request.add_success()->mutable_request_put()->set_key(
+          absl::StrCat(kFillingPrefix, keys++, "/", padding));
+    }
+    client.Call("KV/Txn", request);
+  }
+  ProbeDuringBurst(contest);
   etcdserverpb::DeleteRangeRequest removal;
-  writer.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));
-  CompactAllHistory(writer);
+  client.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));
+  CompactAllHistory(client);
 }
 
 void LogEmptyDeletes(LoadClient& client, const Settings& settings) {

@@ -7,8 +7,9 @@
 
 namespace lockstep::sim {
 
-// Throws Violation if a get waits for a whole burst of puts. REQUIRES: the client's member leads; work takes time.
-void GetDuringBurst(const Contest& contest);
+// Throws Violation if a get or a renewal waits for a whole burst of puts.
+// REQUIRES: the client's member leads; work takes time.
+void ProbeDuringBursts(const Contest& contest);
 // Adds watches, then sessions, and then keys. Throws Violation if a limit is missing, or comes too early.
 // REQUIRES: contest.settings.memory_bytes != 0.
 void ExhaustMemory(const Contest& contest);

@@ -384,9 +384,9 @@ void Load::StartExhaustingMemory() {
   });
 }
 
-void Load::StartGetsDuringBurst(const std::string& leader) {
+void Load::StartProbesDuringBursts(const std::string& leader) {
   Start([this, leader] {
-    GetDuringBurst({settings_, kLoadPrefix, std::bind_front(&Load::Connect, this, leader)});
+    ProbeDuringBursts({settings_, kLoadPrefix, std::bind_front(&Load::Connect, this, leader)});
   });
 }
 

@@ -49,7 +49,7 @@ class Load {
   void StartBulkRequests();
   // See Settings::filling_key_bytes.
   void StartExhaustingMemory();
-  void StartGetsDuringBurst(const std::string& leader);
+  void StartProbesDuringBursts(const std::string& leader);
   // See Settings::fills_disk.
   void StartExhaustingDisk();
   // Deletes what visits have left, and compacts all history.

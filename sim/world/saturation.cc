@@ -470,7 +470,7 @@ void Saturation::CheckFullIndex() {
   constexpr std::int64_t kSegmentUnitsMax = 2048;
   if (settings_.work_unit_ns != 0 &&
       Duration{settings_.work_unit_ns * kSegmentUnitsMax} < election_timeout_ / 2) {
-    load_.StartGetsDuringBurst(world_.node(leader).addresses().client.ToString());
+    load_.StartProbesDuringBursts(world_.node(leader).addresses().client.ToString());
     AwaitClients();
   }
   load_.StartExhaustingMemory();

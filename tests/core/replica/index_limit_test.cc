@@ -123,6 +123,19 @@ TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForHistory) {
   EXPECT_EQ(last(), before.Next());
 }
 
+TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForTheLastOfTheIndex) {
+  FillTo(kShare - kShare / 8);
+  cluster_.Isolate(leader_);  // so nothing is applied
+  const auto last = [this] { return cluster_.replica(leader_).node().log().last_index(); };
+  const Index before = last();
+  SubmitKeys(100);
+  SubmitKeys(300);
+  cluster_.Submit(leader_, kv::GrantLease{.time_to_live = Seconds(10)});
+  EXPECT_EQ(last().value, before.value + 1);
+  cluster_.Submit(leader_, kv::RenewLease{{1}});
+  EXPECT_EQ(last().value, before.value + 2);
+}
+
 TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsRenewalsPass) {
   Replicas cluster(3, [](ReplicaConfig& config) {
     WithIncarnations(config);
