@@ -143,15 +143,17 @@ void ProbeDuringBurst(const Contest& contest) {
   std::int64_t revision = get();
   const auto check = [&](const char* request, std::int64_t now) {
     if (const std::int64_t puts = (now - std::exchange(revision, now)) * kPutsPerCall;
-        puts > 2 * puts_max) {
+        puts > puts_max + puts_max / 2) {
       throw Violation("fairness", absl::StrCat(request, " waited for ", puts,
                                                " puts of another client, but a leader admits ",
                                                puts_max, " at a time"));
     }
   };
+  // With longer keys, the limit of uncommitted bytes would admit no more puts than that.
   etcdserverpb::TxnRequest request;
   for (int i = 0; i < kPutsPerCall; ++i) {
-    request.add_success()->mutable_request_put()->set_key(absl::StrCat(kFillingPrefix, i));
+    request.add_success()->mutable_request_put()->mutable_key()->push_back(
+        static_cast<char>(0x80 + i));
   }
   std::vector<std::unique_ptr<net::CallStream>> calls;
   while (std::ssize(calls) * kPutsPerCall < 5 * puts_max) {
@@ -184,6 +186,9 @@ void ProbeDuringBursts(const Contest& contest) {
   ProbeDuringBurst(contest);
   etcdserverpb::DeleteRangeRequest removal;
   client.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));
+  removal.set_key("\x80");
+  removal.set_range_end("\xff\x01");
+  client.Call("KV/DeleteRange", removal);
   CompactAllHistory(client);
 }
 
