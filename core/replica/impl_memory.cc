@@ -12,6 +12,14 @@ namespace {
 // Ports end the calls that hold lent memory after a second. Should one fail to, its client must not stop the member.
 constexpr Duration kLentMemoryTimeout = Seconds(3);
 
+// Whether much of the index is history that can be erased now. See LastingIndexBytes() for the newest revision.
+bool HasErasableHistory(const kv::Machine& machine, std::uint64_t index_bytes_max) {
+  const kv::History& history = machine.store().history();
+  const std::uint64_t past = history.version_count() - history.size();
+  return history.bytes() / (history.version_count() + 1) * past >= index_bytes_max / 16 &&
+         (history.is_sweeping() || history.compacted() != machine.revision());
+}
+
 }  // namespace
 
 void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
@@ -19,10 +27,14 @@ void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
   const bool log_was_short = reserve_.log_is_short();
   disk_ = space;
   checkpoints_.SetDiskSpace(space);
+  // The index grows in blocks, so it may cross its limit. That begins no shortage while writes can wait for an erasure.
+  const std::uint64_t max = config_.index_bytes_max;
+  const std::uint64_t index_bytes = memory_.has_limit() && HasErasableHistory(machine_, max)
+                                        ? std::min(LastingIndexBytes(), max - 1)
+                                        : LastingIndexBytes();
   reserve_.Measured(checkpoints_.WithoutBacklog(space),
                     node_.log().last_index().value - node_.log().base().index.value,
-                    node_.log().bytes(), machine_.store().history().live_bytes(),
-                    LastingIndexBytes());
+                    node_.log().bytes(), machine_.store().history().live_bytes(), index_bytes);
   if (reserve_.is_short() != was_short) {
     Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
          (space.log_free_bytes
@@ -76,15 +88,10 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
 }
 
 bool Replica::Impl::EraseHistory() {
-  const kv::History& history = machine_.store().history();
-  const std::uint64_t past = history.version_count() - history.size();
-  if (history.bytes() / (history.version_count() + 1) * past < config_.index_bytes_max / 16) {
+  if (!HasErasableHistory(machine_, config_.index_bytes_max)) {
     return false;
   }
-  if (!history.is_sweeping()) {
-    if (history.compacted() == machine_.revision()) {
-      return false;  // see LastingIndexBytes()
-    }
+  if (!machine_.store().history().is_sweeping()) {
     CompactIfDue(/*lacks_space=*/true);
   } else if (applied() == node_.log().last_index()) {
     Tick(node_.now());  // each entry erases some
