@@ -111,7 +111,8 @@ async def thin_out(trial: Trial) -> None:
 @contextlib.asynccontextmanager
 async def slow_reader(trial: Trial, member: Member) -> AsyncIterator[None]:
     """A list takes the memory that the index does not use yet, and its client reads 100 kB a second."""
-    request = etcd('Range', sort_order='DESCEND', serializable=True, **LISTED.span(0, trial.scaled(1100)))
+    count = min(trial.scaled(1100), 2600)  # a member with 1 GiB refuses to sort more than 256 MiB
+    request = etcd('Range', sort_order='DESCEND', serializable=True, **LISTED.span(0, count))
     call = (await trial.connect(member)).start(*request)
 
     async def read() -> None:

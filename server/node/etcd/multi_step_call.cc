@@ -124,7 +124,9 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
   if (trace_ == nullptr) {
     trace_ = std::make_shared<RequestTrace>(&node(), std::make_shared<std::string>(client_.peer()),
                                             node().Now(), std::exchange(untraced_bytes_, 0));
-    trace_->Classify(body);
+    if (is_named_by_first_step_) {
+      trace_->Classify(body);
+    }
   }
   trace_->Spend(RequestPhase::kSend, node().Now());
   calls_.Submit(

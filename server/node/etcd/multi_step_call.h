@@ -101,6 +101,8 @@ class MultiStepCall final : public rpc::Exchange {
     FillHeader(node(), revision, response.mutable_header());
     client_.Send(response);
   }
+  // Counts the call as RequestKind::kOther, without a key, instead of as its first step.
+  void CountAsOther() { is_named_by_first_step_ = false; }
   // Counts response bytes in the activity table. REQUIRES: Codes::kExact, and a step has completed.
   void CountSent(std::uint64_t bytes) { trace_->sent_bytes += bytes; }
   // Waits until the send buffer has capacity.
@@ -135,6 +137,7 @@ class MultiStepCall final : public rpc::Exchange {
   // A scan counts as one request. A lock or election waits between its steps, so each of them counts instead.
   std::shared_ptr<RequestTrace> trace_;
   std::size_t untraced_bytes_ = 0;  // of the request
+  bool is_named_by_first_step_ = true;
 
   const Handler handler_;
   const Codes codes_;

@@ -120,6 +120,7 @@ Task<absl::Status> ServeHash(MultiStepCall& call, [[maybe_unused]] Request reque
   if constexpr (kIsHashKv) {
     requested.value = static_cast<std::uint64_t>(std::max<std::int64_t>(request.revision(), 0));
   }
+  call.CountAsOther();
   RequestBody probe = AnyKeyAt(requested);
   const ReplyResult reply = co_await call.Submit(std::move(probe));
   const Revision revision = requested == Revision() ? RevisionOf(reply) : requested;

@@ -89,6 +89,13 @@ def test_top_names_users_and_needs_root(member):
         assert ('load were skipped' in member.ctl(user_flag(user), 'doctor', code=None).stderr) == (user == 'alice')
 
 
+def test_top_counts_a_hash_as_no_get(member):
+    member.start().put('key', 'value')
+    member.call('maintenance/hashkv', {})
+    operations = {(row['operation'], row['prefix']) for row in query(member, 'top')['rows']}
+    assert ('other', '') in operations and ('get', 'a') not in operations
+
+
 def test_slow_sync_is_logged_at_a_limited_rate(member):
     fault = SyscallFault(member, 'fdatasync', 'delay_exit=400000', 'log.db-entries')
     client = Client(member.start('--election-timeout-ms=3000', wrapper=fault.wrapper))
