@@ -65,7 +65,8 @@ absl::Status WriteLink(FileSystem& files, const fs::path& path, MemberLink link)
   return ReplaceFile(
       files, path,
       Seal(absl::StrCat(kLinkHeader, "id ", link.id, "\n", link.moving ? kMovingLine : "",
-                        LineUnlessZero("generation", link.generation))));
+                        LineUnlessZero("generation", link.generation),
+                        LineUnlessZero("previous", link.previous))));
 }
 
 absl::StatusOr<MemberLink> ReadLink(FileSystem& files, const fs::path& path) {
@@ -79,7 +80,8 @@ absl::StatusOr<MemberLink> ReadLink(FileSystem& files, const fs::path& path) {
   }
   return MemberLink{.id = TakeNumber(&*body, "id").value_or(0),
                     .moving = Take(&*body, kMovingLine),
-                    .generation = TakeNumber(&*body, "generation").value_or(0)};
+                    .generation = TakeNumber(&*body, "generation").value_or(0),
+                    .previous = TakeNumber(&*body, "previous").value_or(0)};
 }
 
 absl::Status CheckStamp(FileSystem& files, const fs::path& member, const fs::path& directory) {
@@ -88,7 +90,7 @@ absl::Status CheckStamp(FileSystem& files, const fs::path& member, const fs::pat
   LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
   LOCKSTEP_ASSIGN_OR_RETURN(const auto stamp, ReadStamp(files, path, placeholder.id));
   // A crash in AdvanceStamp() leaves the placeholder ahead.
-  if (!stamp || placeholder.generation == stamp->generation + 1) {
+  if (!stamp || placeholder.previous == stamp->generation) {
     return absl::OkStatus();
   }
   const bool is_copied_alone = stamp->own_birth != 0 && stamp->own_birth == BirthOf(files, path) &&
@@ -119,12 +121,10 @@ absl::Status AdvanceStamp(FileSystem& files, const fs::path& data_dir, net::Envi
   if (placeholder.id != link.id || (!last && starting == nullptr)) {
     return absl::OkStatus();
   }
-  // Complete an interrupted call first, because a copy may already have its generation.
-  if (last && placeholder.generation != last->generation) {
-    LOCKSTEP_RETURN_IF_ERROR(WriteStamp(files, path, link.id, {placeholder.generation}));
-  }
-  // The first generation is random, so that no copy becomes valid again after the stamp was deleted.
-  link.generation = (last ? placeholder.generation : starting->RandomNumber() >> 2) + 1;
+  // A start's generation is random: a copy may have one that a power cut has undone, or from before the stamp was deleted.
+  link.generation =
+      (starting != nullptr ? starting->RandomNumber() >> 2 : placeholder.generation) + 1;
+  link.previous = last ? last->generation : 0;
   LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
   MemberStamp stamp{.generation = link.generation};
   if (starting != nullptr) {

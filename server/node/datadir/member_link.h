@@ -23,7 +23,9 @@ inline constexpr char kPlaceholderFile[] = "snap/db/lockstep";
 struct MemberLink {
   std::uint64_t id = 0;
   bool moving = false;
-  std::uint64_t generation = 0;  // only in a placeholder; releases 0.3 and 0.4 ignore it
+  // Only a placeholder has these, and releases 0.3 and 0.4 ignore them.
+  std::uint64_t generation = 0;
+  std::uint64_t previous = 0;  // the stamp's generation when the placeholder was written
 };
 
 absl::Status WriteLink(FileSystem& files, const std::filesystem::path& path, MemberLink link);
