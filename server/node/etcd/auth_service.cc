@@ -102,8 +102,9 @@ ReplyResult ExecuteForCall(UnaryCall& call, RequestBody body, kv::Credentials cr
                                         .trace = &trace});
 }
 
-absl::StatusOr<pb::AuthenticateResponse> Authenticate(UnaryCall& call,
-                                                      const pb::AuthenticateRequest& request) {
+// Fails with ABORTED if the user has changed between the check of the password and the token's entry.
+absl::StatusOr<pb::AuthenticateResponse> TryToAuthenticate(UnaryCall& call,
+                                                           const pb::AuthenticateRequest& request) {
   const ServiceContext& node = call.node;
   const ReplyResult read = ExecuteForCall(
       call, Read{.keys = {}, .auth = kv::AuthQuery{QueryKind::kPasswordHash, request.name()}},
@@ -136,9 +137,26 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(UnaryCall& call,
                                   .time_to_live = TokenLifetime(*node.settings)},
                                  StepDeadline(call));
   if (const auto* const refusal = std::get_if<ReplyResult>(&issued)) {
-    return ErrorOf(*refusal).value_or(absl::InternalError("no token was issued"));
+    return HasError(*refusal, kv::CommandError::kAuthFailed)
+               ? absl::AbortedError("the user has changed")
+               : ErrorOf(*refusal).value_or(absl::InternalError("no token was issued"));
   }
   response.set_token(std::get<std::string>(std::move(issued)));
+  return response;
+}
+
+// A user that has changed may have the same password, with another salt.
+absl::StatusOr<pb::AuthenticateResponse> Authenticate(UnaryCall& call,
+                                                      const pb::AuthenticateRequest& request) {
+  absl::StatusOr<pb::AuthenticateResponse> response = TryToAuthenticate(call, request);
+  // The deadline keeps constant changes from blocking the password queue.
+  const Instant deadline = StepDeadline(call);
+  while (absl::IsAborted(response.status())) {
+    if (call.cancellation.is_canceled() || call.node.Now() >= deadline) {
+      return Error(Reason::kTimedOut);
+    }
+    response = TryToAuthenticate(call, request);
+  }
   return response;
 }
 

@@ -117,9 +117,6 @@ void Authenticate(ApiStep& step, const pb::AuthenticateRequest& request,
                ApiError::kNoPassword);
   step.Require(SimCrypto::IsHashOf(HashIn(step.before, name), request.password()),
                ApiError::kAuthFailed);
-  if (HashIn(step.before, name) != HashIn(step.after, name)) {
-    step.Allow(ApiError::kAuthFailed);  // the same password was set again, with another salt
-  }
   step.AllowLaterHeader(response);
   const std::string& token = step.Observed(response).token();
   response.set_token(token);
