@@ -329,6 +329,7 @@ void Saturation::CheckLevelsOff(const SimNode& node, const std::vector<Usage>& r
 }
 
 // Equal work leaks equal blocks. This finds a leak of a few bytes, which the total would hide.
+// A map that is copied into keeps old blocks too, so the product moves into those that live long.
 void Saturation::CheckLeaks(const SimNode& node) const {
   const Heap* const heap = node.machine().heap();
   if (heap == nullptr) {

@@ -153,7 +153,7 @@ class StateStore::Impl {
   absl::Status DropLastParts(std::uint64_t wal_frames);
   absl::StatusOr<Transaction> Begin();
   // Makes what `stored` says durable together with all that the transaction has written.
-  absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
+  absl::Status Commit(StoredSummary stored, Transaction* transaction);
   absl::Status MoveWal();
   absl::Status RestartWal(Connection::WalFile file);
   // Records that the write-ahead log has been moved into the file, and deletes the unused value files.
@@ -717,7 +717,7 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cl
   for (const kv::PackedTombstones& packed : delta.tombstones) {
     stored.rows += packed.count;
   }
-  return Commit(stored, &transaction);
+  return Commit(std::move(stored), &transaction);
 }
 
 absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotPart& part,
@@ -816,10 +816,10 @@ absl::Status StateStore::Impl::TryForgetParts() {
   return Commit(stored, &transaction);
 }
 
-absl::Status StateStore::Impl::Commit(const StoredSummary& stored, Transaction* transaction) {
+absl::Status StateStore::Impl::Commit(StoredSummary stored, Transaction* transaction) {
   LOCKSTEP_RETURN_IF_ERROR(WriteSummary(stored, &statements_->set_summary));
   LOCKSTEP_RETURN_IF_ERROR(transaction->Commit());
-  stored_ = stored;
+  stored_ = std::move(stored);
   idle_steps_ = 0;
   return absl::OkStatus();
 }

@@ -16,8 +16,9 @@ void PeerDirectory::SetTransport(PeerLinks* transport) {
 }
 
 void PeerDirectory::SetMembership(const raft::Membership& membership) {
+  raft::Membership copy = membership;
   const net::MonitorLock lock(*monitor_);
-  membership_ = membership;
+  membership_ = std::move(copy);
   UpdateTransport();
 }
 
