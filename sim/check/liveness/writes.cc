@@ -74,17 +74,16 @@ class LostWriteChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode&) override {
-    arrivals_.clear();
-    has_forwarded_ = false;
-  }
+  void Started(const SimNode&) override { writes_.clear(); }
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (request.forwards && std::holds_alternative<kv::Transact>(request.body)) {
-      arrivals_[request.id] = std::max(RaftOf(node).now(), node.LocalTime());
+      writes_[request.id] = {std::max(RaftOf(node).now(), node.LocalTime()),
+                             {},
+                             kv::EncodeCommand(CommandOf(request).value(), request.credentials)};
     }
   }
-  void Responds(const SimNode&, const Reply& reply) override { arrivals_.erase(reply.id); }
+  void Responds(const SimNode&, const Reply& reply) override { writes_.erase(reply.id); }
 
   // A write may be forwarded again after a refusal, or only now if the network has not delivered a leader's messages.
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
@@ -103,11 +102,17 @@ class LostWriteChecker : public Checker {
       heard_at_ = now;
     }
   }
-  // A process forwards nothing until it has replayed its log up to cluster version 4.
+  // A write may first wait for the log to be applied: after a start, or for the memory of its response.
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
-    if (std::holds_alternative<raft::Forward>(message.body) &&
-        !std::exchange(has_forwarded_, true)) {
-      since_ = RaftOf(node).now();
+    const auto* const forward = std::get_if<raft::Forward>(&message.body);
+    if (forward == nullptr) {
+      return;
+    }
+    const auto sent = std::ranges::find_if(writes_, [forward](const auto& each) {
+      return each.second.unsent.view() == forward->command.view();
+    });
+    if (sent != writes_.end()) {
+      sent->second = {sent->second.arrived, RaftOf(node).now(), {}};
     }
   }
   void ConnectionRefused(const SimNode& node, NodeId) override { since_ = RaftOf(node).now(); }
@@ -120,15 +125,19 @@ class LostWriteChecker : public Checker {
     if (std::exchange(has_jumped_, false)) {
       since_ = std::max(raft.now(), node.LocalTime());
     }
-    if (arrivals_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
+    if (writes_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
       return;
     }
-    const auto& [id, arrival] = *arrivals_.begin();
-    const Duration waited = raft.now() - std::max(arrival, since_);
-    if (waited > ForwardingTimeout(raft.config()) + raft.config().election_timeout &&
-        HasAppliedLogOfLeader(node)) {
-      Fail("progress", node, "has held write ", id, " for ", waited.ns / 1'000'000,
-           " ms, although it has applied all entries of its leader");
+    const Duration limit = ForwardingTimeout(raft.config()) + raft.config().election_timeout;
+    for (const auto& [id, write] : writes_) {
+      if (raft.now() - write.arrived <= limit) {
+        return;  // later writes arrived later
+      }
+      const Duration waited = raft.now() - std::max({write.arrived, write.first_sent, since_});
+      if (waited > limit && HasAppliedLogOfLeader(node)) {
+        Fail("progress", node, "has held write ", id, " for ", waited.ns / 1'000'000,
+             " ms, although it has applied all entries of its leader");
+      }
     }
   }
 
@@ -140,11 +149,16 @@ class LostWriteChecker : public Checker {
            RaftOf(*leader).log().last_index() == node.replica().machine().applied_index();
   }
 
-  std::map<RequestId, Instant> arrivals_;
+  struct Write {
+    Instant arrived;
+    Instant first_sent;
+    Bytes unsent;  // its command, until it is sent
+  };
+
+  std::map<RequestId, Write> writes_;
   // The last message of a leader that the network has delivered.
   Term heard_in_;
   Instant heard_at_;
-  bool has_forwarded_ = false;
   bool has_jumped_ = false;
   Instant since_;  // the last reason to forward a write again
 };

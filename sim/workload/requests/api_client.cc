@@ -240,7 +240,10 @@ void ApiClient::Check(const CallStart& start, const net::CallStatus& status, Api
                              : error == ApiError::kCorruptAlarm ? Probe::kRefusedByAlarm
                                                                 : Probe::kEtcdRequestRefused);
   }
-  if (IsCertain(error) && !start.is_retry) {
+  // These errors also end a campaign that has its key, which then keeps its place in the queue.
+  const bool is_interrupted = call.method.ends_with("/Campaign") &&
+                              (error == ApiError::kDiskStalled || error == ApiError::kNoLeader);
+  if (IsCertain(error) && !start.is_retry && !is_interrupted) {
     NoteRefusedValues(user_, call.request);
   }
 }
