@@ -496,7 +496,7 @@ absl::Status SetFormat(const Connection& connection, const Format& format, const
   LOCKSTEP_ASSIGN_OR_RETURN(Statement update,
                             connection.Prepare("UPDATE identity SET checksum = ?"));
   update.Bind(1, ChecksumOf(format, identity, incarnation, made));
-  return update.Run();
+  return update.RunOnOneRow();
 }
 
 absl::Status SetMade(const Connection& connection, const Format& format, const Identity& identity,
@@ -504,7 +504,7 @@ absl::Status SetMade(const Connection& connection, const Format& format, const I
   LOCKSTEP_ASSIGN_OR_RETURN(Statement update,
                             connection.Prepare("UPDATE identity SET made = 1, checksum = ?"));
   update.Bind(1, ChecksumOf(format, identity, incarnation, true));
-  return update.Run();
+  return update.RunOnOneRow();
 }
 
 }  // namespace lockstep::storage

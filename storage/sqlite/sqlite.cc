@@ -161,6 +161,14 @@ absl::Status Statement::Run() {
   return absl::OkStatus();
 }
 
+absl::Status Statement::RunOnOneRow() {
+  LOCKSTEP_RETURN_IF_ERROR(Run());
+  return sqlite3_changes(sqlite3_db_handle(statement_)) == 1
+             ? absl::OkStatus()
+             : absl::DataLossError(
+                   absl::StrFormat("%s: a row to update is missing", connection_->path()));
+}
+
 std::uint64_t Statement::Integer(int column) const {
   return static_cast<std::uint64_t>(sqlite3_column_int64(statement_, column));
 }

@@ -63,6 +63,8 @@ class Statement {
 
   // Executes a statement that returns no rows, and resets it.
   absl::Status Run();
+  // Like Run(), but the file counts as corrupt unless the statement changes exactly one row.
+  absl::Status RunOnOneRow();
 
  private:
   friend class Connection;

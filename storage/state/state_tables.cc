@@ -100,9 +100,9 @@ absl::StatusOr<StoredSummary> ReadSummary(const Connection& connection) {
       connection.Prepare(
           "SELECT side, applied_index, applied_term, time, revision, digest, membership_index, "
           "membership, row_count, received_index, received_term, received_next, received_rows, "
-          "checksum FROM summary"));
+          "checksum, one FROM summary"));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool row, select.Step());
-  if (!row) {
+  if (!row || select.Integer(14) != 1) {
     return Damage(connection, "table summary: its row is missing");
   }
   StoredSummary stored;
@@ -141,7 +141,7 @@ absl::Status WriteSummary(const StoredSummary& stored, Statement* statement) {
               membership, stored.rows, stored.received.last_included.index.value,
               stored.received.last_included.term.value, stored.received.next, stored.received_rows,
               ChecksumOf(stored, membership));
-  return set.Run();
+  return set.RunOnOneRow();
 }
 
 }  // namespace lockstep::storage

@@ -14,6 +14,7 @@
 #include "core/random.h"
 #include "storage/log/log_store.h"
 #include "storage/node_store.h"
+#include "storage/sqlite/sqlite.h"
 #include "storage/state/state_store.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
@@ -203,6 +204,20 @@ TEST(DamageTest, NoByteOfTheStateCanChangeWhatIsRead) {
       DamageEveryByte<kv::Image>(folder, "state.db", "state.db", ReadState, *state);
   EXPECT_GT(database.refused, 1000) << "headers and rows";
   EXPECT_GT(database.same, database.tried / 10) << "unused parts of pages";
+}
+
+// No checksum covers the ID of the summary's row, by which each checkpoint finds it.
+TEST(DamageTest, ASummaryWithAWrongIdIsNeitherUpdatedNorRead) {
+  const TemporaryFolder folder;
+  {
+    auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
+    ASSERT_TRUE(store.ok()) << store.status();
+    const auto other = Connection::Open(folder / "state.db", "", Connection::Mode::kExisting);
+    ASSERT_TRUE(other.ok()) << other.status();
+    ASSERT_EQ((*other)->Execute("UPDATE summary SET one = 33"), absl::OkStatus());
+    EXPECT_TRUE(absl::IsDataLoss(store->state().Apply(DeltaOf(MakeImage()))));
+  }
+  EXPECT_TRUE(absl::IsDataLoss(ReadState(folder).status()));
 }
 
 // A header can also say that a file may not be written: SQLite reads it, and refuses later.
