@@ -555,7 +555,7 @@ void Node::Handle(NodeId from, const AppendEntries& request, Term) {
                                              .short_of_space = space_.is_short()});
     return;
   }
-  Match(follower, Append(request.entries, previous), request.leader_commit);
+  Match(follower, Append(request.entries, previous), *follower.leader_commit);
   ProbeForPriorityTransfer();
 }
 

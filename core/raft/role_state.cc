@@ -19,6 +19,7 @@ void SerializeRole(const RoleState& role, const Node& node, const PriorityPolicy
     sink.Number(follower->matched.value);
     sink.Number(follower->acknowledged.value);
     sink.Number(follower->round);
+    sink.Number(follower->leader_commit.value_or(Index()).value);
   } else if (const auto* pre = std::get_if<PreCandidateState>(&role)) {
     write_voters(pre->granted);
     write_voters(pre->votes);

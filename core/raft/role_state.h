@@ -26,7 +26,7 @@ struct FollowerState {
   Index matched;            // in this term, the log equals the leader's up to here
   Index acknowledged;       // the highest match reported to the leader
   std::uint64_t round = 0;  // the leader's latest round of heartbeats
-  // The highest that the leader has sent. Not serialized, because only the status depends on it.
+  // The highest that the leader has sent. It may arrive before the entries that it commits.
   std::optional<Index> leader_commit = {};
 };
 

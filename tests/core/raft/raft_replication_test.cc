@@ -133,6 +133,24 @@ TEST(ReplicationTest, ReorderedAppendsMeetInTheEnd) {
   EXPECT_EQ(cluster.node(1).commit_index(), cluster.node(1).log().last_index());
 }
 
+TEST(ReplicationTest, ACommitIndexThatOvertakesItsEntriesIsKept) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Propose(1, "a");
+  const auto append = std::find_if(cluster.network().begin(), cluster.network().end(),
+                                   [](const Message& m) { return m.to == NodeId{2}; });
+  ASSERT_NE(append, cluster.network().end());
+  const Message late = *append;
+  const Index last = cluster.node(1).log().last_index();
+  Message heartbeat = late;
+  std::get<AppendEntries>(heartbeat.body).entries.clear();
+  std::get<AppendEntries>(heartbeat.body).leader_commit = last;
+  cluster.node(2).Receive(heartbeat, cluster.now());
+  EXPECT_LT(cluster.node(2).commit_index(), last);
+  cluster.node(2).Receive(late, cluster.now());
+  EXPECT_EQ(cluster.node(2).commit_index(), last);
+}
+
 // An old append that ends before the log does must not shorten it (§3.5).
 TEST(ReplicationTest, ARepeatedOldAppendRemovesNothing) {
   RaftCluster cluster(3);
