@@ -427,6 +427,12 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
     *last_error = Error(Reason::kNoLeader);
     return std::nullopt;  // the leader is gone, or is another member: nothing was changed
   }
+  if (error == Error(kv::CommandError::kNoCredentials) ||
+      error == Error(kv::CommandError::kInvalidToken)) {
+    // This concerns the member's credentials: authentication was enabled, or its token was revoked, meanwhile.
+    *last_error = Error(Reason::kTimedOut);
+    return std::nullopt;
+  }
   // Without a response the change may have been made, and a retry could make it twice.
   return result.status.text.starts_with(net::kEtcdErrorPrefix)
              ? error
