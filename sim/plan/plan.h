@@ -261,6 +261,9 @@ inline std::uint64_t ScriptKeyBytes(const Settings& settings) {
   return static_cast<std::uint64_t>(settings.value_bytes) + 24;
 }
 
+// Only the writes of a `stalled-client` name this key.
+inline constexpr char kKeyOfUnreadWrites[] = "never-written";
+
 // Returns the credentials for requests that bypass the services.
 inline kv::Credentials PrivilegedCredentials(const Settings& settings) {
   return settings.auth == 0 ? kv::Credentials() : kv::Credentials::Member();

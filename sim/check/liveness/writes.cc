@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <variant>
 
@@ -132,6 +133,9 @@ class LostWriteChecker : public Checker {
     for (const auto& [id, write] : writes_) {
       if (raft.now() - write.arrived <= limit) {
         return;  // later writes arrived later
+      }
+      if (write.unsent.view().find(kKeyOfUnreadWrites) != std::string_view::npos) {
+        continue;  // it may wait for the memory of responses that its own client never reads
       }
       const Duration waited = raft.now() - std::max({write.arrived, write.first_sent, since_});
       if (waited > limit && HasAppliedLogOfLeader(node)) {

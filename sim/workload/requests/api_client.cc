@@ -209,7 +209,8 @@ net::CallStatus ApiClient::ReadStream(NodeId member, std::string_view method,
     if (chunks == 2) {
       user_.world.probes.Count(Probe::kRangeStreamedInChunks);
     }
-    user_.process.Sleep(pause);
+    // After the faults, the pauses must not add up to a slow request.
+    user_.process.Sleep(user_.has_faults() || chunks == 1 ? pause : Duration());
   }
   return EndOf(*stream);
 }

@@ -561,7 +561,7 @@ void RunStalledClient(User& user) {
   };
   // A write that changes nothing. Its call often outlasts the port's timeout.
   pb::TxnRequest write;
-  write.add_success()->mutable_request_delete_range()->set_key("never-written");
+  write.add_success()->mutable_request_delete_range()->set_key(kKeyOfUnreadWrites);
   *write.add_success()->mutable_request_range() = list;
   std::unique_ptr<net::CallStream> unread_write;
   // One watch stream, since two can exhaust a tiny budget for large events (docs/reference/memory.md).
