@@ -101,7 +101,7 @@ class NodeServices final : private server::RequestMetrics {
   server::EventLog& log_;
   SimTransport transport_;
   SimCrypto crypto_;
-  SimPeerLinks links_{machine_, settings_};
+  SimPeerLinks links_{machine_, settings_, driver_.replica().node().membership().membership};
   server::PeerDirectory directory_;
   server::RequestMetrics* exported_ = nullptr;
   std::int64_t watches_ = 0;

@@ -20,10 +20,11 @@ bool IsIncarnationOf(const server::PeerTarget& peer, Incarnation incarnation) {
 
 }  // namespace
 
-SimPeerLinks::SimPeerLinks(Machine& machine, const server::Settings& settings)
+SimPeerLinks::SimPeerLinks(Machine& machine, const server::Settings& settings,
+                           const raft::Membership& membership)
     : machine_(machine),
       config_(settings.core.raft),
-      self_{settings.node_id, settings.advertised_peer_address().ToString()} {
+      self_{settings.node_id, settings.IntroducedPeerAddress(membership)} {
   machine_.process().Post({}, [this] { Redial(); });
 }
 

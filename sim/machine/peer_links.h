@@ -21,7 +21,8 @@ namespace lockstep::sim {
 class SimPeerLinks final : public server::PeerLinks {
  public:
   // `settings` are those of the process on `machine`. Both must outlive this.
-  SimPeerLinks(Machine& machine, const server::Settings& settings);
+  SimPeerLinks(Machine& machine, const server::Settings& settings,
+               const raft::Membership& membership);
   ~SimPeerLinks() override;
   SimPeerLinks(const SimPeerLinks&) = delete;
   SimPeerLinks& operator=(const SimPeerLinks&) = delete;

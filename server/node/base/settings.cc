@@ -44,6 +44,14 @@ Address Settings::advertised_client_address() const {
                                                       : advertise_client.value_or(client_address());
 }
 
+std::string Settings::IntroducedPeerAddress(const raft::Membership& membership) const {
+  const Address advertised = advertised_peer_address();
+  const raft::Member* const listed = membership.Find(node_id);
+  return IsDialable(advertised) || listed == nullptr || listed->peer_address.empty()
+             ? advertised.ToString()
+             : listed->peer_address;
+}
+
 ReplicaConfig Settings::replica() const {
   ReplicaConfig config = core;
   config.raft.cluster = cluster_id();

@@ -69,7 +69,7 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       member_file_(SystemHost(), settings_.data_dir, settings_.cluster_id(), settings_.node_id,
                    &log_),
       directory_(settings_.node_id, settings_.members, net::SystemEnvironment()),
-      transport_(TransportOptions(dependencies.certificates.outgoing()), {}),
+      transport_(TransportOptions(dependencies.certificates.outgoing(), replica), {}),
       peer_calls_(dependencies.certificates.outgoing().peers, settings_.dns_server),
       client_calls_(dependencies.certificates.outgoing().clients, settings_.dns_server) {
   // The driver reports only changes.
@@ -121,13 +121,15 @@ ReplicaRuntime::~ReplicaRuntime() {
   transport_.Shutdown();
 }
 
-PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls) {
+PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls,
+                                                      const Replica& replica) {
   PeerTransportOptions options;
   // Each request that is forwarded is a message, and so is its response.
   options.outbox.messages_max += settings_.core.limits.pending_requests_max;
   options.tls = tls.peers;
   options.cluster = settings_.cluster_id();
-  options.self = {settings_.node_id, settings_.advertised_peer_address().ToString()};
+  options.self = {settings_.node_id, settings_.IntroducedPeerAddress(
+                                         replica.GetStatus(Driver::Now()).membership.membership)};
   options.election_timeout = settings_.replica().raft.election_timeout;
   options.on_lost = [this](NodeId peer) {
     if (Driver* const started = started_driver_) {

@@ -56,7 +56,7 @@ class ReplicaRuntime final : private PeerSender {
  private:
   ReplicaRuntime(const Dependencies& dependencies, std::unique_ptr<DirectoryLock> wal_lock,
                  storage::NodeStore store, Replica replica);
-  PeerTransportOptions TransportOptions(const OutgoingTls& tls);
+  PeerTransportOptions TransportOptions(const OutgoingTls& tls, const Replica& replica);
 
   void Send(std::vector<raft::Message> messages) override { transport_.Send(std::move(messages)); }
   void SetMembership(const raft::Membership& membership) override;

@@ -102,6 +102,18 @@ TEST(FlagsTest, ANodeThatJoinsNeedsNoNumberAndNoMembers) {
   EXPECT_EQ(settings.initial_membership(), raft::Membership()) << "it is told";
 }
 
+TEST(FlagsTest, ANodeOnTheWildcardIntroducesItselfByItsListedAddress) {
+  Settings settings;
+  settings.node_id = {3};
+  settings.listen_peer = Address{"0.0.0.0", 7101};
+  raft::Membership membership;
+  EXPECT_EQ(settings.IntroducedPeerAddress(membership), "0.0.0.0:7101");
+  membership.members[{3}].peer_address = "listed:7101";
+  EXPECT_EQ(settings.IntroducedPeerAddress(membership), "listed:7101");
+  settings.advertise_peer = Address{"moved", 7101};
+  EXPECT_EQ(settings.IntroducedPeerAddress(membership), "moved:7101");
+}
+
 // A table of command lines and what the one line says about each.
 struct Wrong {
   Arguments arguments;
