@@ -66,6 +66,7 @@ class MemoryQueue {
   std::uint64_t HeldBytes(RequestId id) const {
     return Holds(id) ? admitted_.at(id).hold.bytes() : 0;
   }
+  std::uint64_t BytesOf(const Lane& lane) const;
   bool has_waiting() const { return !waiting_.empty(); }
   // Whether a read waits only because of other lanes.
   bool has_starved_lane() const;
@@ -88,7 +89,6 @@ class MemoryQueue {
   bool HasMemory(const Lane& lane, std::uint64_t bytes) const {
     return bytes <= ledger_->Available(AccountOf(lane));
   }
-  std::uint64_t BytesOf(const Lane& lane) const;
   // Bytes beyond a client's share do not count, so that they do not block other clients.
   std::uint64_t CountedBytesOf(std::uint64_t client) const;
   bool Fits(const Lane& lane, std::uint64_t bytes) const;

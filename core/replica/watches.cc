@@ -190,7 +190,7 @@ std::size_t Watches::stream_count() const {
 bool Watches::has_starved_watch() const {
   return std::ranges::any_of(awaiting_memory_, [this](const auto& each) {
     const Stream& stream = *watches_.at(each.second)->stream;
-    return !IsFull(stream) && stream.tickets.empty();
+    return !IsFull(stream) && queue_.BytesOf({.client = stream.id.value}) == 0;
   });
 }
 
