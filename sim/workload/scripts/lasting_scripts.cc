@@ -135,9 +135,10 @@ class LastingAttempt {
         user_.process.Sleep(user_.election_timeout() / 2);
       }
       // After the loss of a lease, the waiter queues behind its own earlier key.
-      Conclude(has_returned ||
-                   KeysAt(user_.store(), {name_ + "/", name_ + "0"}, check_.revision).size() > 2,
-               "a wait of the library for a lock", "the holder has left, and it still waits");
+      Conclude(
+          has_returned ||
+              KeysAt(user_.store(), {holder() + '\0', name_ + "0"}, check_.revision).size() > 1,
+          "a wait of the library for a lock", "the holder has left, and it still waits");
     }
   }
 

@@ -6,6 +6,7 @@
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "sim/base/pick.h"
+#include "sim/machine/rpc_port.h"
 #include "sim/workload/requests/values.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -356,7 +357,8 @@ void ObserveElection(User& user) {
     user.world.probes.Count(Probe::kElectionObserved);
   }
   if (const std::optional<net::CallStatus>& status = stream->status()) {
-    if (!call.CheckOutlivesToken(request)) {
+    // The port checks its resets.
+    if (!call.CheckOutlivesToken(request) && status->text != kStreamReset) {
       user.CheckUnavailable(start, *status, Classify(*status, "/v3"), request);
     }
     return;
