@@ -171,8 +171,7 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
     return;
   }
   // The leader refuses such a command before any entry could authorize it, so the check above must be current.
-  const bool must_confirm = !is_confirmed &&
-                            request.credentials.proof != kv::Credentials::Proof::kNone &&
+  const bool must_confirm = !is_confirmed && machine_.rules() >= raft::kRulesWithAuth &&
                             std::holds_alternative<kv::Transact>(command) &&
                             !ConflictWithMachine(std::get<kv::Transact>(command)).empty();
   if (denial || must_confirm) {
