@@ -180,17 +180,6 @@ bool HasEvent(const Effects& effects, raft::Event::Kind kind) {
                              [kind](const raft::Event& event) { return event.kind == kind; });
 }
 
-bool MayBeBurst(const SimNode& node) {
-  const raft::Log& log = RaftOf(node).log();
-  const Index applied = std::max(node.replica().machine().applied_index(), log.base().index);
-  std::uint64_t bytes = 0;
-  for (Index index = applied.Next(); index <= log.last_index(); index = index.Next()) {
-    bytes += log.At(index).payload.size();
-  }
-  const std::uint64_t limit = node.config().memory_bytes_max;
-  return limit != 0 && 40 * bytes > std::min<std::uint64_t>(16 << 20, limit / 8);
-}
-
 bool IsLive(const raft::Node& leader, NodeId member) {
   const raft::Progress* progress = leader.progress(member);
   return member == leader.config().id ||

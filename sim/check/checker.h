@@ -125,8 +125,6 @@ bool IsForeign(const SimNode& node, const raft::Message& message);
 // Whether the sender lacks the cluster's origin, which is committed here. Such a candidate cannot win.
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
 std::optional<kv::Command> CommandOf(const Request& request);
-// Whether the entries that are left to apply could have as many puts as a leader admits at a time.
-bool MayBeBurst(const SimNode& node);
 
 // After this time without a response to a forwarded write, a member must report its outcome as unknown.
 inline Duration ForwardingTimeout(const raft::Config& config) {

@@ -204,11 +204,10 @@ class RefusalChecker : public Checker {
     const bool is_justified =
         kind == RefusalKind::kNotLeader
             ? std::max(state_.followed, state_.transferred) >= arrival.step
-        : kind == RefusalKind::kInvalid ? true  // checked at the forwarding member
-        : kind == RefusalKind::kOverloaded
-            ? (MayReachBacklog() || arrival.uncommitted_bytes > 0 || arrival.follows_burst) &&
-                  HoldsTooMuch(node, message.to, bytes)
-            : LeaderHasReason(command.value(), kind, arrival);
+        : kind == RefusalKind::kInvalid    ? true  // checked at the forwarding member
+        : kind == RefusalKind::kOverloaded ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) &&
+                                                 HoldsTooMuch(node, message.to, bytes)
+                                           : LeaderHasReason(command.value(), kind, arrival);
     if (!is_justified) {
       Fail("refusal-reason", node, "refused a command of node ", message.to, " with \"",
            reply->text, "\", but that reason never held while the command waited");
@@ -298,7 +297,6 @@ class RefusalChecker : public Checker {
     std::uint64_t step = 0;
     std::uint32_t version = 0;  // the applied cluster version
     std::uint64_t uncommitted_bytes = 0;
-    bool follows_burst = false;
   };
   struct Pending {
     Request request;
@@ -328,8 +326,7 @@ class RefusalChecker : public Checker {
   };
 
   Arrival ArrivalAt(const SimNode& node) const {
-    return {state_.step + 1, node.replica().machine().rules(), UncommittedBytes(node),
-            MayBeBurst(node)};
+    return {state_.step + 1, node.replica().machine().rules(), UncommittedBytes(node)};
   }
 
   void Observe(const raft::Node& raft) {

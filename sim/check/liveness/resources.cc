@@ -232,8 +232,8 @@ class SizeChecker : public Checker {
     CheckBound(
         node, "IDs of forwarded commands", forwards_seen,
         is_idle && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
-    const bool may_fill_log = held_forwards > 0 && ((uncommitted > 0 && IsLogFull(raft)) ||
-                                                    MayFillIndex(node) || MayBeBurst(node));
+    const bool may_fill_log =
+        held_forwards > 0 && ((uncommitted > 0 && IsLogFull(raft)) || MayFillIndex(node));
     CheckBound(
         node, "held forwarded commands", held_forwards,
         raft.role() != Role::kLeader || (node.driver().storing_state() == nullptr && !may_fill_log)
