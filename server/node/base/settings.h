@@ -182,7 +182,7 @@ struct Settings {
   // The addresses at which peers and clients reach this node. REQUIRES: Check(*this) is OK.
   Address advertised_peer_address() const;
   Address advertised_client_address() const;
-  // The address that this node tells its peers: the advertised one, or if that is the wildcard, the listed one.
+  // The address that this node sends to its peers: the advertised one, or if that is the wildcard, the listed one.
   std::string IntroducedPeerAddress(const raft::Membership& membership) const;
   ReplicaConfig replica() const;  // without the incarnation
   raft::Membership initial_membership() const;
