@@ -8,6 +8,7 @@
   const K = story.KIND;
   const verdict = story.count - 1;
   const failed = verdict >= 0 && story.kind[verdict] === K.verdict && story.what(verdict) !== 'clean';
+  const run = story.isAboutProgram ? new ProgramRun(story) : null;
 
   const view = {
     t0: 0, t1: Math.max(1, story.end), cursor: -1,
@@ -36,6 +37,7 @@
     if (!frame) frame = requestAnimationFrame(() => { frame = 0; drawNow(); });
   }
   function drawNow() {
+    if (isFolded()) return;
     timeline.draw();
     const span = view.t1 - view.t0;
     $('span').textContent = `${formatTime(view.t0, span / 100)} to ${formatTime(view.t1, span / 100)} s`;
@@ -70,6 +72,7 @@
   // Chooses an event; `reveal` moves the view if it is not in it.
   function choose(i, reveal) {
     if (i < 0 || i >= story.count) return;
+    if (isFolded()) setFolded(false);
     view.cursor = i;
     panel.show(i);
     $('time').value = formatTime(story.time[i]);
@@ -111,11 +114,46 @@
   }
   function chooseOfProof() {
     choose(story.proof[proofAt], true);
+    scrollToCursor();
+    const line = $('proof').children[proofAt];
+    $('proof').scrollTop = Math.max(0, line.offsetTop + line.offsetHeight - $('proof').clientHeight);
+  }
+
+  function scrollToCursor() {
     timeline.draw();  // so that the lanes have their places
     const y = timeline.eventY(view.cursor);
     if (y !== null) $('scroller').scrollTop = Math.max(0, y + 40 - $('scroller').clientHeight);
-    const line = $('proof').children[proofAt];
-    $('proof').scrollTop = Math.max(0, line.offsetTop + line.offsetHeight - $('proof').clientHeight);
+  }
+
+  // ---- An external program: its view comes first, and the rest is folded
+
+  function isFolded() { return document.body.classList.contains('folded'); }
+  function setFolded(folds) {
+    document.body.classList.toggle('folded', folds);
+    $('unfold').setAttribute('aria-expanded', String(!folds));
+    if (!folds) return $('unfold').scrollIntoView();
+    // A place in the address would unfold the timeline at the next reload.
+    clearTimeout(hashTimer);
+    history.replaceState(null, '', location.pathname + location.search);
+  }
+  // Shows an event with the whole of its call or fault, and at least the second around it.
+  function showInTimeline(i) {
+    const {from, to} = story.faultOf(i) || (story.kind[i] === K.call && story.callOf(i)) || {from: story.time[i], to: story.time[i]};
+    const span = Math.max(1e6, (to - from) * 1.5);
+    setFolded(false);
+    view.onProof = false;
+    setView(from - span * 0.2, from + span * 0.8);
+    choose(i, true);
+    scrollToCursor();
+  }
+  function fillProgram() {
+    const programView = new ProgramView(run, showInTimeline);
+    programView.fill($('program'));
+    $('facts').textContent = programView.facts();
+    $('verdict').textContent = failed ? '✕ failed' : '✓ passed';
+    $('why').hidden = $('more').hidden = true;
+    $('unfold').hidden = false;
+    document.body.classList.add('program', 'folded');
   }
 
   // The same numbers as `lockstep-sim run` prints.
@@ -140,7 +178,8 @@
     story.proof.forEach((i, number) => $('proof').append(panel.eventLine(i, String(number + 1))));
     $('next-proof').hidden = story.proof.length < 2;
     for (const fault of explanation.suspects) $('suspects').append(panel.eventLine(fault.event, explanation.letter(fault)));
-    const remark = explanation.unlisted ? `and ${counted(explanation.unlisted, 'more fault')}` : explanation.suspects.length ? '' : 'none';
+    const remark = explanation.unlisted ? `and ${counted(explanation.unlisted, 'more fault')}` : explanation.suspects.length ? '' :
+      run && !story.faults.length ? 'no fault began' : 'none';
     if (remark) $('suspects').append(element('li', {class: 'when'}, remark));
     $('broken').hidden = false;
   }
@@ -156,6 +195,7 @@
     $('facts').textContent = factsText();
     $('command').textContent = command;
     if (failed) fillViolation();
+    if (run) fillProgram();
     const {settings} = story.packed;
     const row = (tag, cells) => element('tr', {}, ...cells.map((cell) => element(tag, {}, String(cell))));
     $('settings').append(row('th', ['setting', 'here', 'default']), ...settings.map((cells) => row('td', cells)));
@@ -328,6 +368,7 @@
     'lane-back': () => step(-1, true), 'lane-on': () => step(1, true),
     'next-match': () => nextMatch(1), 'previous-match': () => nextMatch(-1),
     'next-proof': () => goToProof(proofAt + 1), 'whole-proof': () => { if (story.proof.length) showViolation(); },
+    'unfold': () => { if (isFolded()) showInTimeline(run.startEvent); else setFolded(true); },
     'help': () => $('help-box').showModal(), 'help-close': () => $('help-box').close(),
     'theme': () => { isThemeChosen = true; setTheme(document.documentElement.dataset.theme !== 'dark'); },
     'plan-save': () => {
@@ -358,6 +399,7 @@
   };
   document.addEventListener('keydown', (event) => {
     if (event.target.matches('input, textarea') || event.ctrlKey || event.metaKey || event.altKey || $('help-box').open) return;
+    if (isFolded() && event.key !== '?') return;  // the keys scroll the page
     const shifted = event.shiftKey && (event.key.startsWith('Arrow') || /^[A-Z]$/.test(event.key));
     const act = keys[(shifted ? 'Shift+' : '') + event.key];
     if (act) { event.preventDefault(); act(); }
@@ -374,7 +416,7 @@
   fillFilters();
   fit();
   drawNow();  // so that the lanes have their places, which can then be gone to
-  if (!goToHash()) {
+  if (!goToHash() && !run) {
     if (failed && story.proof.length) showViolation(); else choose(story.count - 1, false);
   }
   drawNow();

@@ -64,8 +64,11 @@ class Story {
     this.textAt = numberOffsets(packed.text, placeholders);
     this.entryAt = numberOffsets(packed.entry_text, placeholders);
     this.end = this.count ? this.time[this.count - 1] : 0;
-    this.nameLanes();
     this.unpackNumbers();
+    this.isAboutProgram = isAboutProgram(this);
+    if (this.isAboutProgram) assignClients(this);
+    this.clientLanes = this.isAboutProgram ? Math.min(this.clients, CLIENT_LANES_MAX) : this.clients;
+    this.nameLanes();
     this.unpackLogs();
     this.deriveNodes();
     this.deriveRelations();
@@ -141,7 +144,8 @@ class Story {
     for (let node = 1; node <= this.nodes; ++node) add('n' + node, 'node', 'node ' + node, {node});
     add('data', 'data', 'committed data');
     add('ops', 'client', 'operators');
-    for (let client = 0; client < this.clients; ++client) add('c' + client, 'client', 'client ' + client);
+    for (let client = 0; client < this.clientLanes; ++client) add('c' + client, 'client', 'client ' + client);
+    if (this.clientLanes < this.clients) add('others', 'client', 'other clients');
     this.laneOf = new Uint16Array(this.count);
     for (let i = 0; i < this.count; ++i) {
       this.laneOf[i] = this.findLane(i);
@@ -150,6 +154,7 @@ class Story {
   }
   findLane(i) {
     const K = this.KIND;
+    if (this.isAboutProgram && isFinding(this, i)) return 1;
     switch (this.kind[i]) {
       case K.fault: case K.fault_end: case K.heal: return 0;
       case K.verdict: return 1;
@@ -162,7 +167,7 @@ class Story {
   }
   nodeLane(node) { return 1 + node; }
   // Client -1 is the operator.
-  clientLane(client) { return 4 + this.nodes + client; }
+  clientLane(client) { return 4 + this.nodes + Math.min(client, this.clientLanes); }
   isClientLane(i) { return this.lanes[this.laneOf[i]].kind === 'client'; }
 
   // Names the message ("m12"), request ("r3"), operation ("o4"), other call ("c7"), watch stream

@@ -61,9 +61,11 @@ class Explanation {
   // delayed its calls. A clock fault never ends. If there are very few faults, as in a shrunk plan, all are suspects.
   findSuspects(margin) {
     const begun = this.story.faults.filter((fault) => fault.from <= this.last);
-    const near = begun.length <= SUSPECTS_MAX ? begun : begun.filter((fault) =>
+    let near = begun.length <= SUSPECTS_MAX ? begun : begun.filter((fault) =>
       this.delays(fault, margin) ||
       (this.concerns(fault) && (fault.to >= this.first - margin || fault.what.startsWith('clock'))));
+    // A program may fail long after its cause, and the proof may precede all faults.
+    if (this.story.isAboutProgram && !near.length) near = (begun.length ? begun : this.story.faults).slice();
     const age = (fault) => this.last - Math.min(fault.to, this.last);
     const isSpecific = (fault) => Boolean(fault.node || fault.group || fault.client >= 0);
     near.sort((a, b) => isSpecific(b) - isSpecific(a) || this.concerns(b) - this.concerns(a) ||
