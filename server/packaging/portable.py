@@ -24,6 +24,7 @@ ROOT = HERE.parents[1]
 PROGRAMS = ('server/lockstepd', 'server/lockstepctl', 'server/lockstep-bench', 'sim/lockstep-sim')
 LIBRARIES = 'libexec/lockstep'  # `pip install --target` would drop a directory named lib
 DOCS = 'share/doc/lockstep'
+PYTEST_PLUGIN = 'share/lockstep/python/pytest_lockstep.py'
 # glibc must match the system's loader and name service modules, and it loads libgcc_s.
 SYSTEM_LIBRARY = re.compile(r'lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so|ld-linux')
 # Packages that ldd cannot report: header-only libraries, and the simulator's static allocator.
@@ -134,6 +135,9 @@ def bundle(build: Path, tree: Path) -> int:
     glibc = lower_glibc_requirement(programs + copies, tree / LIBRARIES)
     add_manual(tree / DOCS)
     shutil.copytree(HERE / 'monitoring', tree / 'share/lockstep/monitoring')
+    for language in 'go', 'python':
+        shutil.copytree(ROOT / 'sim/bindings' / language, tree / 'share/lockstep' / language,
+                        ignore=shutil.ignore_patterns('__pycache__'))
     shutil.copyfile(ROOT / 'LICENSE', tree / DOCS / 'LICENSE')
     add_licenses(libraries, tree / DOCS / 'licenses')
     run('chmod', '-R', 'u=rwX,go=rX', tree)
@@ -162,6 +166,9 @@ def make_wheel(tree: Path, work: Path, version: str, glibc: int) -> Path:
     (data / 'data/bin').rename(data / 'scripts')
     info.mkdir()
     shutil.copyfile(ROOT / 'LICENSE', info / 'LICENSE')
+    plugin = Path(shutil.copy(tree / PYTEST_PLUGIN, work / 'wheel')).stem
+    # Under any other name, `pytest -p pytest_lockstep` would register the module twice, which is an error.
+    (info / 'entry_points.txt').write_text(f'[pytest11]\n{plugin} = {plugin}\n')
     (info / 'WHEEL').write_text(f'Wheel-Version: 1.0\nGenerator: lockstep\nRoot-Is-Purelib: false\nTag: {tag}\n')
     (info / 'METADATA').write_text(
         f'Metadata-Version: 2.1\nName: lockstep\nVersion: {version}\n'

@@ -12,11 +12,12 @@ python_tests = {
     'discovery', 'links'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl cert', 'ctl import', 'ctl lock', 'doctor',
     'health', 'inspect', 'next steps', 'programs'],
-  'docs' : ['api page', 'chaos page', 'data model page', 'library pages', 'manual', 'reference pages'],
+  'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'diagnostics', 'floods', 'jwt',
     'tls', 'tls layouts', 'waiting calls'],
-  'serve' : ['serve command', 'serve faults', 'serve hints', 'serve hunt'],
+  'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
+    'serve pytest', 'serve report', 'serve search', 'serve stand in'],
 }
 under_asan = ['access', 'auth routes', 'diagnostics', 'etcd snapshots', 'formats', 'http clients', 'inspect',
   'json clients', 'tls layouts']
@@ -26,14 +27,19 @@ python_test_options = {
   'bench kubernetes' : {'depends' : lockstep_bench},
   'bench programs' : {'depends' : lockstep_bench},
   'bench table' : {'depends' : lockstep_bench},
-  'chaos page' : {'depends' : lockstep_sim},
   'library pages' : {'depends' : installed_libs, 'timeout' : 4800, 'priority' : 2},
   'members' : {'file' : 'membership_test.py'},  # module names must be unique, and tests/conformance has members_test.py
   'reference pages' : {'depends' : [lockstep_bench, lockstep_sim], 'timeout' : 1200, 'priority' : 0},
   'serve command' : {'depends' : lockstep_sim},
+  'serve connections' : {'depends' : lockstep_sim},
   'serve faults' : {'depends' : lockstep_sim},
   'serve hints' : {'depends' : lockstep_sim},
   'serve hunt' : {'depends' : lockstep_sim},
+  'serve like etcd' : {'depends' : lockstep_sim},
+  'serve pytest' : {'depends' : lockstep_sim},
+  'serve report' : {'depends' : lockstep_sim},
+  'serve search' : {'depends' : lockstep_sim},
+  'serve stand in' : {'depends' : lockstep_sim},
   'tls' : {'depends' : lockstep_bench},
 }
 foreach directory, names : python_tests
@@ -62,5 +68,5 @@ endforeach
 test('setup', debian_python, args : [pytest_args, files('../install/setup_test.py')], protocol : 'tap', timeout : 300)
 if get_option('b_sanitize') == 'none'
   test('portable', debian_python, args : [pytest_args, files('../install/portable_test.py')], protocol : 'tap',
-    timeout : 1200, depends : [lockstepd, lockstepctl, lockstep_bench, lockstep_sim])
+    timeout : 2400, depends : [lockstepd, lockstepctl, lockstep_bench, lockstep_sim])
 endif

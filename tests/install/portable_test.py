@@ -1,4 +1,7 @@
-"""The archive and the wheel install and run on this machine. minimal_roots_test.py tries them on other systems."""
+"""The archive and the wheel install and run on this machine, also by the pages on chaos tests that start from them.
+
+minimal_roots_test.py tries them on other systems.
+"""
 
 import importlib
 import re
@@ -12,6 +15,12 @@ import pytest
 from harness import ROOT, run
 from install_page import PROGRAMS, block
 from optional_tools import require
+
+sys.path.append(str(ROOT / 'tests/e2e/docs'))
+
+import chaos_page  # noqa: E402
+import frameworks_page  # noqa: E402
+from installed import code_blocks  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not shutil.which('dpkg-query'), reason='packages are made on Debian')
 PACKAGE = ROOT / 'scripts/package'
@@ -75,6 +84,48 @@ def test_member_runs_through_symbolic_links(prefix, new_cluster, tmp_path):
 def test_command_of_a_hunt_inherits_no_library_path(prefix, tmp_path):
     run('env', '-u', 'LD_LIBRARY_PATH', prefix / 'bin/lockstep-sim', 'hunt', '--seeds', '1', '--', 'sh', '-c',
         'test -z "$LD_LIBRARY_PATH" && "$0" put a b --timeout 60s', prefix / 'bin/lockstepctl', cwd=tmp_path)
+
+
+def test_bindings_are_installed(prefix):
+    run('diff', '-r', '--exclude=__pycache__', ROOT / 'sim/bindings/go', prefix / 'share/lockstep/go')
+    run('diff', '-r', '--exclude=__pycache__', ROOT / 'sim/bindings/python', prefix / 'share/lockstep/python')
+
+
+def test_pytest_example(prefix, tmp_path):
+    source, (by_entry_point, by_name), assert_output = frameworks_page.example('pytest', 'python')
+    (tmp_path / 'test_counter.py').write_text(source)
+    # The plugin must find lockstep-sim, which is not in PATH.
+    env = {'PREFIX': prefix, 'PATH': '/usr/bin:/bin', 'LOCKSTEP_SEEDS': '', 'PYTHON': sys.executable}
+    commands = [by_name]
+    if prefix.name == 'venv':
+        site_packages, = prefix.glob('lib/*/site-packages')
+        (site_packages / 'pytest.pth').write_text(str(Path(pytest.__file__).parents[1]))  # needs no registry
+        env['PYTHON'] = prefix / 'bin/python'
+        commands.append(by_entry_point)
+    for command in commands:
+        script = 'python3() { "$PYTHON" "$@"; }\n' + command
+        printed = run('bash', '-ec', script, code=1, cwd=tmp_path, env=env).stdout
+        assert_output(printed)
+        assert 'test_counter.py .' in printed and 'ERROR' not in printed, printed
+
+
+@pytest.mark.parametrize('pattern', ['*.whl', '*.tar.gz'])
+def test_tutorial_on_chaos_tests(packages, pattern):
+    """Follows the Python example. scripts/test-clients follows the Go example."""
+    require('patch')
+    install, = (code for code in code_blocks(chaos_page.PAGE.split('\n## ')[0], 'sh') if pattern in code)
+    home = Path(tempfile.mkdtemp(dir=packages))
+    package, = packages.glob(pattern)
+    shutil.copy(package, home)
+    printed = run('bash', '-ec', f'{install}command -v lockstep-sim; pwd', cwd=home, env={'PATH': '/usr/bin:/bin'},
+                  timeout=600).stdout
+    simulator, examples = map(Path, printed.splitlines()[-2:])
+    assert simulator.is_relative_to(home)
+    states = chaos_page.follow(simulator.parent, examples / 'transfer')
+    if pattern == '*.whl':
+        assert tuple(states) == chaos_page.STATES
+    else:  # the programs are the same, so the hunts need not run again
+        assert next(states) == chaos_page.STATES[0]
 
 
 def test_incomplete_build_leaves_no_package(tmp_path):

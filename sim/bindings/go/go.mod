@@ -1,0 +1,3 @@
+module lockstep/locksteptest
+
+go 1.20

@@ -1,0 +1,127 @@
+// run_checks.py runs each of these tests in a process of its own, since some must fail.
+package binding
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/locksteptest"
+)
+
+func call(t *testing.T, cluster *locksteptest.Cluster, method, request string) string {
+	response, err := http.Post(cluster.URLs[0]+"/v3/"+method, "application/json", strings.NewReader(request))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(body)
+}
+
+func put(t *testing.T, cluster *locksteptest.Cluster) bool {
+	return !strings.Contains(call(t, cluster, "kv/put", `{"key":"YQ=="}`), `"error"`)
+}
+
+func exists(t *testing.T, cluster *locksteptest.Cluster) bool {
+	return strings.Contains(call(t, cluster, "kv/range", `{"key":"YQ=="}`), `"kvs"`)
+}
+
+func failedPuts(t *testing.T, cluster *locksteptest.Cluster) (failed []int) {
+	for number := 1; number <= 50; number++ {
+		if !put(t, cluster) {
+			failed = append(failed, number)
+		}
+	}
+	return failed
+}
+
+func require(t *testing.T, condition bool) {
+	t.Helper()
+	if !condition {
+		t.Fatal("the condition is false")
+	}
+}
+
+func TestHealthy(t *testing.T) {
+	cluster := locksteptest.Start(t, locksteptest.Options{})
+	require(t, len(cluster.Endpoints) == 3 && cluster.URLs[2] == "http://"+cluster.Endpoints[2])
+	require(t, !exists(t, cluster) && failedPuts(t, cluster) == nil)
+}
+
+func TestOptions(t *testing.T) {
+	faults := []string{"lose-request on=write nth=2", "lose-response on=write nth=4"}
+	cluster := locksteptest.Start(t, locksteptest.Options{Faults: faults, Nodes: 5})
+	require(t, len(cluster.Endpoints) == 5 && fmt.Sprint(failedPuts(t, cluster)) == "[2 4]")
+}
+
+func TestAdvance(t *testing.T) {
+	cluster := locksteptest.Start(t, locksteptest.Options{})
+	lease := regexp.MustCompile(`"ID":\s*"(\d+)"`).FindStringSubmatch(call(t, cluster, "lease/grant", `{"TTL":600}`))[1]
+	call(t, cluster, "kv/put", `{"key":"YQ==","lease":"`+lease+`"}`)
+	cluster.Advance(5 * time.Minute)
+	require(t, exists(t, cluster))
+	cluster.Advance(6 * time.Minute)
+	require(t, !exists(t, cluster))
+}
+
+func TestInjectAndHeal(t *testing.T) {
+	cluster := locksteptest.Start(t, locksteptest.Options{})
+	cluster.Inject("lose-response")
+	require(t, !put(t, cluster) && exists(t, cluster))
+	cluster.Inject("lose-request")
+	cluster.Heal()
+	require(t, put(t, cluster))
+}
+
+func TestSeeds(t *testing.T) {
+	options := locksteptest.Options{Kinds: "lose-response", Parallel: true}
+	locksteptest.RunSeeds(t, "1-3,7", options, func(t *testing.T, cluster *locksteptest.Cluster) {
+		require(t, !exists(t, cluster))
+		fmt.Println(t.Name(), "failed puts:", failedPuts(t, cluster))
+	})
+}
+
+func TestFailure(t *testing.T) {
+	require(t, put(t, locksteptest.Start(t, locksteptest.Options{Faults: []string{"lose-response on=write nth=1"}})))
+}
+
+func TestPanic(t *testing.T) {
+	panic(put(t, locksteptest.Start(t, locksteptest.Options{Faults: []string{"lose-response on=write nth=1"}})))
+}
+
+func TestInvalidInject(t *testing.T) {
+	locksteptest.Start(t, locksteptest.Options{}).Inject("flood")
+}
+
+func TestInvalidFault(t *testing.T) {
+	locksteptest.Start(t, locksteptest.Options{Faults: []string{"flood"}})
+}
+
+func TestKindsWithoutSeeds(t *testing.T) {
+	locksteptest.Start(t, locksteptest.Options{Kinds: "crash"})
+}
+
+func TestUnexpectedExit(t *testing.T) {
+	cluster := locksteptest.Start(t, locksteptest.Options{Flags: []string{"--timeout", "1s"}})
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		response, err := http.Get(cluster.URLs[0] + "/version")
+		if err != nil {
+			return
+		}
+		response.Body.Close()
+	}
+}
+
+func TestWait(t *testing.T) {
+	locksteptest.Start(t, locksteptest.Options{})
+	fmt.Println("serving")
+	time.Sleep(10 * time.Minute)
+}
