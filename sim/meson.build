@@ -32,6 +32,8 @@ if is_subproject
   subdir_done()
 endif
 
+subdir('bindings')
+
 if with_grpc
   install_headers('application.h', 'gtest.h', 'rapidcheck.h', 'simulator.h', subdir : 'lockstep/sim')
   simulator_lib = static_library('lockstep-sim', install : true,
@@ -54,9 +56,10 @@ endif
 
 sim_main_deps = quick_deps + [sim_cli_dep]
 if with_grpc
-  sim_shell_src = files('shell/child.cc', 'shell/command_hunt.cc', 'shell/control.cc', 'shell/front.cc',
-    'shell/live_run.cc', 'shell/serve.cc')
-  sim_main_deps += http_dep
+  sim_shell_src = files('shell/child.cc', 'shell/client_process.cc', 'shell/command_hunt.cc', 'shell/command_runner.cc',
+    'shell/control.cc', 'shell/fault_shrinker.cc', 'shell/front.cc', 'shell/live_run.cc', 'shell/member_ports.cc',
+    'shell/private_network.cc', 'shell/serve.cc', 'shell/stand_in.cc', 'shell/test_output.cc', 'shell/wire.cc')
+  sim_main_deps += server_dep
 else
   sim_shell_src = []
   sim_main_deps += declare_dependency(compile_args : '-DLOCKSTEP_CORE_ONLY')

@@ -25,11 +25,14 @@ struct ServeCommand {
   std::vector<std::string> command;
   std::optional<std::uint64_t> seed;
   std::optional<std::string> plan_file;
-  std::vector<std::string> kinds;   // names of the faults to generate, or "none"
+  std::vector<std::string> kinds;   // faults or groups of them to generate, or "none"
   std::vector<std::string> faults;  // further ones, each as in a plan
   std::string prefix;
+  std::optional<Duration> outage_max;
   std::int64_t nodes = 3;
   std::uint16_t first_port = 0;
+  std::string endpoints = "hosts";  // or "urls", or "none"
+  bool uses_stand_in = false;
   std::optional<Duration> timeout;
   bool fails_on_hints = false;
   std::optional<std::string> record;  // output paths
@@ -42,6 +45,7 @@ struct ShellCommands {
   int (*serve)(const ServeCommand& command, const std::string& program);
   int (*hunt)(const ServeCommand& command, HuntOptions options, const std::string& program);
   void (*control)(const std::string& url, const std::string& verb, const std::string& argument);
+  int (*stand_in)(const std::string& directory, const std::vector<std::string>& arguments);
 };
 
 // `application` is null for lockstep-sim. `shell` is null in a build without sim/shell.

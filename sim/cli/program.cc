@@ -21,6 +21,7 @@
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/subject.h"
 #include "sim/hunt/version.h"
+#include "sim/hunt/worker_pool.h"
 #include "sim/plan/format/text.h"
 #include "sim/simulator.h"
 #include "sim/trace/describe.h"
@@ -65,10 +66,22 @@ void KeepFreedMemory() {
   mallopt(M_TOP_PAD, 1 << 24);
 }
 
-void AddJobs(CLI::App* command, unsigned& jobs) {
-  jobs = std::max(1U, std::thread::hardware_concurrency());
-  command->add_option("--jobs", jobs, "Number of parallel processes; default: one per processor")
-      ->check(CLI::Range(1, 256));
+unsigned Processors() { return std::max(1U, std::thread::hardware_concurrency()); }
+
+// `is_auto` may be null.
+void AddJobs(CLI::App* command, unsigned& jobs, bool* is_auto, const char* help) {
+  jobs = Processors();
+  const auto set = [&jobs, is_auto](const std::string& text) {
+    const bool is_number = text != "auto";
+    if (is_number && (!CLI::detail::lexical_cast(text, jobs) || jobs < 1 || jobs > kJobsMax)) {
+      throw CLI::ValidationError("--jobs", absl::StrCat("expected auto or a number from 1 to ",
+                                                        kJobsMax, ", not '", text, "'"));
+    }
+    if (is_auto != nullptr) {
+      *is_auto = !is_number;
+    }
+  };
+  command->add_option_function<std::string>("--jobs", set, help)->type_name("N|auto");
 }
 
 void RequirePlan(const std::string& command, const PlanSource& source) {
@@ -90,18 +103,17 @@ class ServeCommandLine {
         serve_->add_option("--seed", command_.seed, "Seed from which faults are generated");
     AddSharedFlags(serve_);
     serve_->add_option("--plan", command_.plan_file, "Path to a plan with the settings and faults")
-        ->excludes(seed, "--faults", "--prefix", "--nodes");
-    serve_
-        ->add_option("--port", command_.first_port,
-                     "Port of the first member; the others and the control port follow. Default: "
-                     "any free ones")
-        ->check(CLI::Range(1, 65'526));
+        ->excludes(seed, "--faults", "--prefix", "--nodes", "--outage-max");
     serve_->add_option("--record", command_.record, "Path to write a plan to that replays the run");
     serve_->add_option("--html", command_.html, "Path to write an HTML report of the run to");
     hunt_flags_ = AddSharedFlags(hunt);
     for (CLI::Option* const flag : hunt_flags_) {
       flag->group("With a command after --, which runs once for each seed");
     }
+
+    // The script that --stand-in creates runs this.
+    stand_in_ = app->add_subcommand("stand-in")->group("");
+    stand_in_->add_option("DIRECTORY", stand_in_directory_)->required();
 
     controls_ = {
         app->add_subcommand("inject", "Inject a fault into a served cluster"),
@@ -121,7 +133,8 @@ class ServeCommandLine {
   // Takes the arguments after "--". Returns the number of those before it.
   int TakeCommand(int argc, char** argv) {
     char** const dashes = std::find(argv, argv + argc, std::string_view("--"));
-    if (dashes == argv + argc || (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name())) {
+    if (dashes == argv + argc || (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name() &&
+                                  argv[1] != stand_in_->get_name())) {
       return argc;
     }
     command_.command.assign(dashes + 1, argv + argc);
@@ -133,11 +146,12 @@ class ServeCommandLine {
 
   void Validate(const ShellCommands* shell) {
     if (shell != nullptr) {
-      command_.seed = 1;
       shell->plan_of(command_);
     }
-    ParseTime(timeout_, "--timeout: ");
+    ParseTimes();
   }
+
+  bool has_command() const { return !command_.command.empty(); }
 
   // Returns nullopt if another command was given.
   std::optional<int> Run(const ShellCommands* shell, const HuntOptions& hunt,
@@ -145,6 +159,9 @@ class ServeCommandLine {
     const auto control =
         std::ranges::find_if(controls_, [](CLI::App* each) { return each->parsed(); });
     if (!serve_->parsed() && control == controls_.end() && command_.command.empty()) {
+      if (stand_in_->parsed()) {
+        throw UsageError("expected a command after --");
+      }
       for (const CLI::Option* const flag : hunt_flags_) {
         if (flag->count() > 0) {
           throw UsageError(flag->get_name() + " needs a command after --");
@@ -160,20 +177,35 @@ class ServeCommandLine {
       shell->control(url_, (*control)->get_name(), absl::StrJoin(words_, " "));
       return kExitClean;
     }
-    command_.timeout = ParseTime(timeout_, "--timeout: ");
+    if (stand_in_->parsed()) {
+      return shell->stand_in(stand_in_directory_,
+                             {command_.command.begin() + 1, command_.command.end()});
+    }
+    ParseTimes();
     return serve_->parsed() ? shell->serve(command_, program)
                             : shell->hunt(command_, hunt, program);
   }
 
  private:
+  void ParseTimes() {
+    command_.timeout = ParseTime(timeout_, "--timeout: ");
+    command_.outage_max = ParseTime(outage_max_, "--outage-max: ");
+    if (command_.outage_max &&
+        (*command_.outage_max < Milliseconds(1) || *command_.outage_max > Seconds(3600) ||
+         command_.outage_max->ns % 1000 != 0)) {
+      throw UsageError("--outage-max: expected whole microseconds from 1ms to 1h");
+    }
+  }
+
   std::vector<CLI::Option*> AddSharedFlags(CLI::App* app) {
     return {
         app->add_option("--faults", command_.kinds,
-                        "Kinds of faults to generate, separated by commas, or none; default: all")
+                        "Kinds of faults to generate, separated by commas: their names, default, "
+                        "transparent (those that a client library should hide) or none")
             ->delimiter(',')
             ->allow_extra_args(false),
         app->add_option("--fault", command_.faults,
-                        "A further fault, such as 'lose-response on=write nth=3 prefix=/jobs/'; "
+                        "A further fault, such as 'lose-response on=KV.Txn key=/jobs/* nth=3'; "
                         "may be repeated")
             ->allow_extra_args(false),
         app->add_option("--prefix", command_.prefix,
@@ -181,6 +213,22 @@ class ServeCommandLine {
         app->add_option("--nodes", command_.nodes, "Number of members")
             ->check(CLI::Range(1, 9))
             ->capture_default_str(),
+        app->add_option("--outage-max", outage_max_,
+                        "Maximum duration of a generated fault; default: 15s, or 500ms with "
+                        "transparent faults"),
+        app->add_option(
+               "--port", command_.first_port,
+               "Port of the first member; the others and the control port follow. Default: "
+               "any free ones")
+            ->check(CLI::Range(1, 65'526)),
+        app->add_option("--endpoints", command_.endpoints,
+                        "Form of ETCDCTL_ENDPOINTS; none removes the variable")
+            ->check(CLI::IsMember({"hosts", "urls", "none"}))
+            ->capture_default_str(),
+        app->add_flag(
+               "--stand-in", command_.uses_stand_in,
+               "Replace the etcd program that the command starts, instead of serving a cluster")
+            ->excludes("--nodes", "--port", "--endpoints"),
         app->add_option("--timeout", timeout_,
                         "Time after which the command is ended and has failed"),
         app->add_flag("--fail-on-hints", command_.fails_on_hints,
@@ -189,10 +237,13 @@ class ServeCommandLine {
 
   ServeCommand command_;
   std::string timeout_;
+  std::string outage_max_;
+  std::string stand_in_directory_;
   std::string url_;
   std::vector<std::string> words_;
   CLI::App* const hunt_;
   CLI::App* const serve_;
+  CLI::App* stand_in_ = nullptr;
   std::vector<CLI::Option*> hunt_flags_;
   std::vector<CLI::App*> controls_;
 };
@@ -251,7 +302,11 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   hunt_app->add_option("--seeds", hunt.seeds, "Number of seeds")->check(Positive());
   hunt_app->add_option("--time", hunt_time, "Time limit, such as 90s, 10m or 2h");
   hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")->capture_default_str();
-  AddJobs(hunt_app, hunt.jobs);
+  bool has_auto_jobs = true;
+  AddJobs(hunt_app, hunt.jobs, &has_auto_jobs,
+          "Number of parallel runs; default: auto, which is one per processor or, with a command, "
+          "as many as keep the processors busy");
+  hunt_app->add_option("--junit", hunt.junit, "Path to write a summary to, in JUnit's XML");
   hunt_app->add_flag("--double-check", hunt.double_check,
                      "Run each seed twice and compare the traces");
   add_beyond(hunt_app, &hunt.budget);
@@ -263,7 +318,7 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   hunt_app->add_flag("--shrink,!--no-shrink", hunt.shrink,
                      "Shrink the quickest failure of each cause; the default");
   hunt_app->add_option("--shrink-time", hunt_shrink_time,
-                       "Time limit for shrinking each cause; default: 1m");
+                       "Time limit for shrinking each cause; default: 1m, or 5m with a command");
   auto* hunt_out = hunt_app->add_option(
       "--out", hunt.folder,
       "Directory for the summary and, for each cause, the plans, output and HTML report");
@@ -285,7 +340,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   shrink_app->add_option("--out", shrink.out_file,
                          "Path to write the shrunk plan to; default: standard output");
   shrink_app->add_option("--time", shrink_time, "Time limit; default: 2m");
-  AddJobs(shrink_app, shrink.jobs);
+  AddJobs(shrink_app, shrink.jobs, nullptr,
+          "Number of parallel processes; default: auto, which is one per processor");
   shrink_app->add_flag("--double-check", shrink.double_check,
                        "Shrink a difference between two runs of the same plan");
   add_beyond(shrink_app, &shrink.plan.budget);
@@ -423,6 +479,11 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   }
   if (hunt_app->parsed()) {
     hunt.time = ParseTime(hunt_time);
+    if (serve && serve->has_command()) {
+      hunt.shrink_time = Seconds(300);  // one run may wait for a minute
+      hunt.adapts_jobs = has_auto_jobs;
+      hunt.jobs = has_auto_jobs ? 2 : hunt.jobs;
+    }
     hunt.shrink_time = ParseTime(hunt_shrink_time).value_or(hunt.shrink_time);
     if (!hunt.seeds.has_value() && !hunt.time.has_value()) {
       throw UsageError("hunt needs --seeds N, --time T or both");

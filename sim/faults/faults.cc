@@ -51,11 +51,21 @@ std::int64_t DrawDelay(Random& random, const Settings& settings) {
   return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
 }
 
+std::string DescribeRequests(const RequestTrigger& trigger) {
+  return absl::StrCat("on=",
+                      trigger.method.empty()
+                          ? kRequestKindNames.at(static_cast<std::size_t>(trigger.kind))
+                          : trigger.method,
+                      trigger.key.empty() ? "" : " key=", EscapedWord(trigger.key));
+}
+
 std::string Describe(const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
   std::string text = row.name;
   if (row.node) {
-    text += " node=" + (fault.node == kCurrentLeader ? "leader" : std::to_string(fault.node));
+    text += " node=" + (fault.node == kCurrentLeader  ? "leader"
+                        : fault.node == kCalledMember ? "called"
+                                                      : std::to_string(fault.node));
   }
   if (row.client) {
     text += " client=" + std::to_string(fault.client);
@@ -66,7 +76,7 @@ std::string Describe(const Fault& fault) {
   if (row.group) {
     text += " group=" + absl::StrJoin(MembersOf(fault.group), ",");
   }
-  if (row.lasts) {
+  if (row.lasts && !(row.may_omit_duration && fault.lasts == Duration())) {
     text += " for=" + (fault.lasts == kForever ? "forever" : FormatTime(SimTime{} + fault.lasts));
   }
   if (row.amount.name != nullptr) {
@@ -76,9 +86,9 @@ std::string Describe(const Fault& fault) {
     text += (fault.targets_trigger_node ? " where=" : " when=") + NameInPlans(*fault.trigger);
   }
   if (const std::optional<RequestTrigger>& request = fault.request) {
-    absl::StrAppend(&text, " on=", kRequestKindNames.at(static_cast<std::size_t>(request->kind)),
-                    " nth=", request->nth,
-                    request->prefix.empty() ? "" : " prefix=", EscapedWord(request->prefix));
+    absl::StrAppend(&text, " ", DescribeRequests(*request), " nth=", request->nth,
+                    request->prefix.empty() ? "" : " prefix=", EscapedWord(request->prefix),
+                    request->after ? std::string(" after=") + RowOf(*request->after).name : "");
   }
   return text;
 }

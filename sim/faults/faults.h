@@ -33,6 +33,7 @@ struct FaultRow {
   bool peer = false;
   bool group = false;
   bool lasts = false;
+  bool may_omit_duration = false;  // `for` defaults to 0
   struct Amount {
     const char* name = nullptr;  // null if Fault::amount is unused
     std::int64_t min = 0;
@@ -93,6 +94,8 @@ const FaultRow& RowOf(FaultKind kind);
 
 // Escapes bytes as in C, and spaces too, so that they are one word of a plan.
 std::string EscapedWord(const std::string& bytes);
+// Formats the requests that a trigger counts: "on=KV.Txn key=order/*".
+std::string DescribeRequests(const RequestTrigger& trigger);
 // Formats the fault as in a plan, without its time.
 std::string Describe(const Fault& fault);
 

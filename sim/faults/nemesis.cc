@@ -85,14 +85,16 @@ std::size_t Nemesis::Begin(const Fault& fault) {
       ActiveFault{.nemesis = *this, .targets = targets_, .fault = fault, .number = number});
   const FaultRow& row = RowOf(fault.kind);
   if (row.node) {
-    active.id = fault.node == kCurrentLeader ? LeaderOf(targets_.nodes) : NodeId{fault.node};
+    active.id = fault.node == kCurrentLeader  ? LeaderOf(targets_.nodes)
+                : fault.node == kCalledMember ? targets_.program.member_of_request()
+                                              : NodeId{fault.node};
     if (active.id == NodeId()) {
       active.ended = true;  // there is no leader
       return number;
     }
   }
   if (recorder_.on()) {
-    const bool drawn = row.node && fault.node == kCurrentLeader;
+    const bool drawn = row.node && fault.node != active.id.value;
     recorder_.Record(EventOf(story::Kind::kFault, active,
                              Describe(fault) + (drawn ? ", which is " + NodeName(active.id) : "")));
   }

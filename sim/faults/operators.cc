@@ -78,7 +78,8 @@ std::vector<FaultRow> OperatorFaults() {
        .only_in_scenarios = true,
        .begin =
            [](ActiveFault& active) {
-             active.targets.operators.Submit(active.fault.kind, NodeId{active.fault.node}, 0);
+             active.targets.operators.Submit(
+                 active.fault.kind, active.fault.node == kCurrentLeader ? NodeId() : active.id, 0);
            }},
       NodeRequestRow(FaultKind::kPrefer, "prefer", "An operator gives the node another priority."),
       NodeRequestRow(FaultKind::kMove, "move",

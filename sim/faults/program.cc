@@ -2,6 +2,8 @@
 
 #include "sim/program/program.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "sim/faults/faults.h"
@@ -26,6 +28,67 @@ void BreakWatches(ActiveFault& active) { active.targets.program.BreakWatches(act
 void ReleaseRequests(ActiveFault& active) {
   active.targets.scheduler.Call(active.now() + kFaultEffectTime / 2,
                                 [&active] { active.targets.program.Release(active.number); });
+}
+
+// Returns the fault at whose end the program learns of a lost message, unless it learns at once.
+std::optional<std::size_t> DelayOfError(const ActiveFault& active) {
+  return active.fault.lasts == Duration() ? std::nullopt : std::optional(active.number);
+}
+
+void BeginInShell(ActiveFault& active) {
+  active.targets.program.PassToShell(active.fault, active.number, /*begins=*/true);
+}
+void EndInShell(ActiveFault& active) {
+  active.targets.program.PassToShell(active.fault, active.number, /*begins=*/false);
+}
+
+// The request has already passed its socket.
+void BeginSilence(ActiveFault& active) {
+  BeginInShell(active);
+  HoldRequest(active);
+}
+void EndSilence(ActiveFault& active) {
+  active.targets.program.Release(active.number);
+  EndInShell(active);
+}
+
+void LoseConnections(ActiveFault& active) {
+  BeginInShell(active);
+  active.targets.program.EndCalls();
+}
+
+void EndAfterExpiry(ActiveFault& active, LeaseId lease) {
+  if (!active.targets.judge.reference().store().leases().contains(lease)) {
+    active.nemesis.End(active.number);
+  } else if (!active.ended) {
+    active.targets.scheduler.Call(active.now() + Milliseconds(100),
+                                  [&active, lease] { EndAfterExpiry(active, lease); });
+  }
+}
+
+void WithholdKeepAlives(ActiveFault& active) {
+  const LeaseId lease = active.targets.program.LeaseOfRequest();
+  active.targets.program.WithholdKeepAlives(active.number, lease);
+  EndAfterExpiry(active, lease);
+}
+
+// The shell returns the cluster to an earlier moment, at which this fault begins again (ProgramInput::Kind::kRestore).
+void RestoreBackup(ActiveFault& active) {
+  BeginInShell(active);
+  for (const std::unique_ptr<SimNode>& node : active.targets.nodes) {
+    active.nemesis.CrashIfRunning(*node, active.fault.lasts);
+  }
+}
+
+// Two members without data at once could lose acknowledged writes.
+void ReplaceWithNewMember(ActiveFault& active) {
+  const auto is_whole = [](const std::unique_ptr<SimNode>& node) {
+    return node->running() && !node->crash_is_due();
+  };
+  if (std::ranges::all_of(active.targets.nodes, is_whole) && !active.node().paused()) {
+    active.SetDowntime(active.fault.lasts);
+    active.node().DiscardData("an operator replaces this member");
+  }
 }
 
 void CompactAndRelease(ActiveFault& active) {
@@ -64,14 +127,23 @@ const std::vector<FaultRow>& ProgramFaultRows() {
   static const std::vector<FaultRow> rows = {
       {.kind = FaultKind::kLoseResponse,
        .name = "lose-response",
-       .help = "The request takes effect, but fails with `etcdserver: request timed out`.",
+       .help = "The request takes effect, but fails with `etcdserver: request timed out`, at once "
+               "or when the fault ends.",
+       .lasts = true,
+       .may_omit_duration = true,
        .needs_request = true,
-       .begin = [](ActiveFault& active) { active.targets.program.LoseResponse(); }},
+       .begin =
+           [](ActiveFault& active) { active.targets.program.LoseResponse(DelayOfError(active)); },
+       .end = ReleaseRequests},
       {.kind = FaultKind::kLoseRequest,
        .name = "lose-request",
        .help = "The request fails with the same error, and has no effect.",
+       .lasts = true,
+       .may_omit_duration = true,
        .needs_request = true,
-       .begin = [](ActiveFault& active) { active.targets.program.LoseRequest(); }},
+       .begin =
+           [](ActiveFault& active) { active.targets.program.LoseRequest(DelayOfError(active)); },
+       .end = ReleaseRequests},
       {.kind = FaultKind::kDelayRequest,
        .name = "delay-request",
        .help = "The request arrives late, even if its client has given up by then.",
@@ -100,13 +172,14 @@ const std::vector<FaultRow>& ProgramFaultRows() {
        .end = CompactAndRelease},
       {.kind = FaultKind::kExpireLease,
        .name = "expire-lease",
-       .help = "The lease with the oldest key ends, preferably one of the request's client. The "
-               "request waits until "
-               "the fault ends, as if that client had been suspended.",
+       .help =
+           "The lease with the oldest key is revoked, preferably one of the request's client. The "
+           "request waits until "
+           "the fault ends, as if that client had been suspended.",
        .lasts = true,
        .begin =
            [](ActiveFault& active) {
-             if (const LeaseId lease = active.targets.program.ChooseLease(); lease != LeaseId()) {
+             if (const LeaseId lease = active.targets.program.OldestLease(); lease != LeaseId()) {
                SubmitToLeader(active, kv::RevokeLease{lease});
                HoldRequest(active);
              }
@@ -146,6 +219,73 @@ const std::vector<FaultRow>& ProgramFaultRows() {
            [](ActiveFault& active) {
              DisarmNoSpace(active, active.targets.judge.reference().last_index());
            }},
+      {.kind = FaultKind::kWithholdKeepAlives,
+       .name = "withhold-keep-alives",
+       .help = "The request and the keep-alives of a lease wait until that lease has expired, or "
+               "the fault ends. It is the lease that the request names, or else the one that "
+               "`expire-lease` takes.",
+       .lasts = true,
+       .needs_request = true,
+       .begin = WithholdKeepAlives,
+       .end = ReleaseRequests},
+      {.kind = FaultKind::kSilenceConnection,
+       .name = "silence-connection",
+       .help = "The request's connection carries no bytes, not even pings. They all arrive when "
+               "the fault ends.",
+       .lasts = true,
+       .needs_request = true,
+       .begin = BeginSilence,
+       .end = EndSilence},
+      {.kind = FaultKind::kCutOff,
+       .name = "cut-off",
+       .help = "Likewise for all connections, including new ones.",
+       .lasts = true,
+       .begin = BeginSilence,
+       .end = EndSilence},
+      {.kind = FaultKind::kHalfOpen,
+       .name = "half-open",
+       .help = "The members forget all open connections. The program gets no byte and no error on "
+               "them, until they are reset when the fault ends. New connections work.",
+       .lasts = true,
+       .begin = LoseConnections,
+       .end = EndInShell},
+      {.kind = FaultKind::kResetConnections,
+       .name = "reset-connections",
+       .help = "All open connections get a TCP reset.",
+       .begin = LoseConnections},
+      {.kind = FaultKind::kPauseClient,
+       .name = "pause-client",
+       .help = "The process that has sent the request gets SIGSTOP, and later SIGCONT. It must be "
+               "the command or one of its descendants.",
+       .lasts = true,
+       .needs_request = true,
+       .begin = BeginInShell,
+       .end = EndInShell},
+      {.kind = FaultKind::kRevokeLease,
+       .name = "revoke-lease",
+       .help = "An operator revokes the lease that `withhold-keep-alives` would take.",
+       .begin =
+           [](ActiveFault& active) {
+             if (const LeaseId lease = active.targets.program.LeaseOfRequest();
+                 lease != LeaseId()) {
+               SubmitToLeader(active, kv::RevokeLease{lease});
+             }
+           }},
+      {.kind = FaultKind::kRestoreBackup,
+       .name = "restore-backup",
+       .help = "All members stop, and restart with the data of at least `revisions` revisions ago, "
+               "or of the last restore. A recording omits the calls in between.",
+       .lasts = true,
+       .amount = {"revisions", 1, kMany},
+       .begin = RestoreBackup},
+      {.kind = FaultKind::kNewMember,
+       .name = "new-member",
+       .help = "The member stops, and an empty one with a new ID replaces it on the same port. It "
+               "has no effect while a member is down.",
+       .node = true,
+       .lasts = true,
+       .corrupts_files = true,
+       .begin = ReplaceWithNewMember},
   };
   return rows;
 }

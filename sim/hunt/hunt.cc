@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <exception>
 #include <filesystem>
@@ -18,6 +19,7 @@
 #include "sim/hunt/crash_site.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/hunt/hunt_report.h"
+#include "sim/hunt/junit_report.h"
 #include "sim/hunt/shrink.h"
 #include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
@@ -88,6 +90,13 @@ class Hunter {
 
   // Takes up the hunt in the folder, or begins one.
   void Begin() {
+    if (options_.folder.has_value()) {
+      std::filesystem::create_directories(*options_.folder);
+    }
+    if (options_.junit.has_value()) {
+      // Fails now rather than after the hunt, and leaves no earlier hunt's result.
+      ReplaceFile(*options_.junit, "");
+    }
     record_.double_check = options_.double_check;
     record_.beyond = options_.budget == Budget::kBeyond;
     record_.first_seed = record_.next_seed = options_.first_seed;
@@ -96,10 +105,9 @@ class Hunter {
     }
     record_.program = ThisProgram();  // reads the whole executable
     if (options_.external != nullptr) {
-      record_.program += "-" + std::to_string(FingerprintOf(options_.external->ToRepeat(0)));
+      record_.program += "-" + std::to_string(FingerprintOf(options_.external->Identity()));
     }
     record_.program += ParameterFlags(HuntedPlan(options_.first_seed, options_).parameters);
-    std::filesystem::create_directories(*options_.folder);
     if (!std::filesystem::exists(RecordFile())) {
       return;
     }
@@ -129,8 +137,9 @@ class Hunter {
   }
 
   void Search() {
-    WorkerPool pool(options_.jobs, options_.seed_time_max,
-                    [this](std::string_view order) { return RunSeed(order); });
+    WorkerPool pool(
+        options_.jobs, options_.seed_time_max,
+        [this](std::string_view order) { return RunSeed(order); }, options_.adapts_jobs);
     earlier_ = record_.took;
     watch_ = Stopwatch();
     while (true) {
@@ -138,7 +147,11 @@ class Hunter {
         const std::uint64_t seed = NextSeed();
         pool.Order(seed, std::to_string(seed));
       }
-      if (!pool.Busy() || Interrupted()) {
+      record_.peak_jobs = std::max(record_.peak_jobs, pool.busy_workers());
+      // The runs of an external program may have minutes to go.
+      const bool has_enough =
+          options_.external != nullptr && !record_.failures.empty() && !options_.keep_going;
+      if (!pool.Busy() || Interrupted() || has_enough) {
         break;
       }
       for (const WorkerPool::Outcome& outcome : pool.Wait(Milliseconds(200))) {
@@ -191,6 +204,9 @@ class Hunter {
 
   void Count(std::uint64_t seed, const RunResult& result) {
     record_.Count(seed, result);
+    if (options_.external != nullptr && result.faults == FaultCounts()) {
+      record_.without_faults.insert(seed);
+    }
     if (!result.failure.has_value()) {
       return;
     }
@@ -276,6 +292,9 @@ class Hunter {
       ReplaceFile(*options_.folder + "/summary.json", json);
     }
     Say(text);
+    if (options_.junit.has_value()) {
+      ReplaceFile(*options_.junit, JunitReport(summary));
+    }
     if (options_.json) {
       std::fputs(json.c_str(), stdout);
     }

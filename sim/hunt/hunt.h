@@ -6,12 +6,23 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/types.h"
 #include "sim/hunt/run_report.h"
 #include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {
+
+struct HuntRecord;
+
+// The kinds of faults that a hunt tries alone at one call of an external program, by name.
+struct CallCoverage {
+  std::string call;
+  std::vector<std::string> tried = {};
+  std::vector<std::string> not_triggered = {};  // the run did not repeat that call
+  std::vector<std::string> untried = {};
+};
 
 // Takes the place of DrawPlan(), the run and the shrinking in a hunt for the bugs of an external program.
 class ExternalSubject {
@@ -22,6 +33,9 @@ class ExternalSubject {
   virtual RunResult Run(std::uint64_t seed) const = 0;
   // Returns the command line that runs the seed.
   virtual std::string ToRepeat(std::uint64_t seed) const = 0;
+  // Returns a text that is equal for hunts with the same command line.
+  virtual std::string Identity() const = 0;
+  virtual std::vector<CallCoverage> Coverage(const HuntRecord& record) const = 0;
   // Shrinks a failure if the options say so, and writes its files to `directory` unless that is empty. Returns lines for
   // the summary.
   virtual std::string Investigate(std::uint64_t seed, const Failure& failure,
@@ -36,6 +50,7 @@ struct HuntOptions {
   std::optional<Duration> time;
   Budget budget = Budget::kWithin;
   unsigned jobs = 1;
+  bool adapts_jobs = false;     // more than `jobs` run while processors and memory are free
   bool double_check = false;    // each seed is run twice: what `run` is made to do
   bool keep_going = false;      // after a failure
   bool require_probes = false;  // a rare state that is never reached is a failure
@@ -49,6 +64,8 @@ struct HuntOptions {
   // Goes on with the hunt that the folder holds, if any, where it was.
   bool resume = false;
   bool json = false;  // the summary, to the standard output; all else goes to the standard error
+
+  std::optional<std::string> junit;  // the path of a summary in JUnit's XML
 
   // A run that takes this long in real time does not end by itself: the longest take seconds.
   Duration seed_time_max = Seconds(300);

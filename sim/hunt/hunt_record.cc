@@ -108,6 +108,7 @@ std::string WriteRecord(const HuntRecord& record) {
       {"application", CountsToJson(record.application)},
       {"excused", record.excused},
       {"failures", failures},
+      {"without_faults", record.without_faults},
   };
   // What a failure says may hold bytes that are no text.
   return json.dump(1, ' ', false, Json::error_handler_t::replace) + "\n";
@@ -145,6 +146,7 @@ std::optional<HuntRecord> ReadRecord(std::string_view text, std::string* error) 
       record.application = CountsFromJson(json.at("application"));
     }
     json.at("excused").get_to(record.excused);
+    record.without_faults = json.value("without_faults", record.without_faults);
     for (const Json& each : json.at("failures")) {
       HuntFailure& failure = record.failures.emplace_back();
       each.at("seed").get_to(failure.seed);

@@ -47,8 +47,10 @@ struct HuntRecord {
   FaultCounts faults{};
   ActionCounts actions{};
   ApplicationCounts application;
-  std::uint64_t excused = 0;          // runs that what a lying disk had lost has ended
-  std::vector<HuntFailure> failures;  // in the order found
+  std::uint64_t excused = 0;               // runs that what a lying disk had lost has ended
+  std::vector<HuntFailure> failures;       // in the order found
+  std::set<std::uint64_t> without_faults;  // seeds of an external program that triggered none
+  unsigned peak_jobs = 0;                  // in this session, if their number adapts
 
   // `seed`, which was under way, is done.
   void Count(std::uint64_t seed, const RunResult& result);

@@ -10,6 +10,7 @@
 #include <stdexcept>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "sim/base/heap.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/application_report.h"
@@ -105,6 +106,38 @@ void PrintCoverage(const HuntRecord& record, bool in_detail, std::string& text) 
   }
   for (const Probe probe : record.NeverReached()) {
     absl::StrAppendFormat(&text, "never reached: %s\n", Name(probe));
+  }
+}
+
+unsigned JobsOf(const HuntRecord& record, const HuntOptions& options) {
+  return options.adapts_jobs ? std::max(1U, record.peak_jobs) : options.jobs;
+}
+
+void PrintCallCoverage(const std::vector<CallCoverage>& calls, bool in_detail, std::string& text) {
+  std::size_t tried = 0;
+  std::size_t not_triggered = 0;
+  std::size_t untried = 0;
+  std::string details;
+  for (const CallCoverage& call : calls) {
+    tried += call.tried.size();
+    not_triggered += call.not_triggered.size();
+    untried += call.untried.size();
+    details += "  " + call.call + "\n";
+    for (const auto& [label, kinds] :
+         {std::pair("tried", &call.tried), std::pair("not triggered", &call.not_triggered),
+          std::pair("untried", &call.untried)}) {
+      if (!kinds->empty()) {
+        absl::StrAppendFormat(&details, "    %s: %s\n", label, absl::StrJoin(*kinds, ", "));
+      }
+    }
+  }
+  if (!calls.empty()) {
+    absl::StrAppendFormat(
+        &text, "single faults: %d of %d tried, at %s%s%s\n", tried, tried + not_triggered + untried,
+        Counted(calls.size(), "distinct call"),
+        not_triggered == 0 ? "" : absl::StrFormat("; %d not triggered", not_triggered),
+        in_detail ? "" : "; --probes lists them");
+    text += in_detail ? details : "";
   }
 }
 
@@ -228,11 +261,11 @@ std::string HuntSummary::Text() const {
   }
   const double took = std::max(1e-9, InSeconds(record.took));
   const double work = std::max(1e-9, InSeconds(record.work));
-  absl::StrAppendFormat(&text, "%s from %d%s in %.1f s: %.0f a minute with %u %s\n",
-                        Counted(record.seeds, "seed"), record.first_seed,
-                        record.double_check ? ", each run twice," : "", took,
-                        static_cast<double>(record.seeds) * 60 / took, options.jobs,
-                        options.jobs == 1 ? "job" : "jobs");
+  absl::StrAppendFormat(
+      &text, "%s from %d%s in %.1f s: %.0f a minute with %s%s\n", Counted(record.seeds, "seed"),
+      record.first_seed, record.double_check ? ", each run twice," : "", took,
+      static_cast<double>(record.seeds) * 60 / took, options.adapts_jobs ? "up to " : "",
+      Counted(JobsOf(record, options), "job"));
   const bool lacks_probes = record.failures.empty() && Verdict().code == kExitFailure;
   const bool in_detail = options.lists_probes || lacks_probes;
   if (options.external != nullptr) {
@@ -241,6 +274,7 @@ std::string HuntSummary::Text() const {
     absl::StrAppendFormat(&text, "faults injected: %s\n",
                           any ? DescribeCounts(FaultsOf(record), in_detail, /*with_zeros=*/false)
                               : "none; no request triggered one");
+    PrintCallCoverage(options.external->Coverage(record), in_detail, text);
   } else {
     absl::StrAppendFormat(&text, "simulated time %.0f s, %.0f x real time per job\n",
                           InSeconds(record.simulated), InSeconds(record.simulated) / work);
@@ -265,7 +299,8 @@ std::string HuntSummary::Text() const {
   if (interrupted) {
     text += "interrupted\n";
   }
-  if (record.failures.empty() && record.seeds >= 30) {  // MissedOneIn() needs a large n
+  // MissedOneIn() needs a large n, and seeds that are random.
+  if (record.failures.empty() && record.seeds >= 30 && options.external == nullptr) {
     absl::StrAppendFormat(
         &text, "a bug that fails one seed in %d would be missed with a probability of 5 %%\n",
         MissedOneIn(record.seeds));
@@ -293,6 +328,9 @@ std::string HuntSummary::JsonLine() const {
                   {"events", quickest.events},
                   {"seeds", seeds},
                   {"to_repeat", ToRepeat(quickest, options, program)}};
+    if (const std::string test = FailedTestOf(quickest.failure); !test.empty()) {
+      cause["test"] = test;
+    }
     if (finding.shrunk.has_value()) {
       cause["shrunk"] = Json::parse(ToJson(*finding.shrunk));
     }
@@ -316,7 +354,7 @@ std::string HuntSummary::JsonLine() const {
                {"first_seed", record.first_seed},
                {"seeds", record.seeds},
                {"seconds", static_cast<double>(record.took.ns / 1'000'000) / 1e3},
-               {"jobs", options.jobs},
+               {"jobs", JobsOf(record, options)},
                {"processor_seconds", static_cast<double>(record.work.ns / 1'000'000) / 1e3},
                {"simulated_seconds", record.simulated.ns / 1'000'000'000},
                {"events", record.events},
@@ -337,6 +375,15 @@ std::string HuntSummary::JsonLine() const {
     counts["parameters"] = HuntedPlan(record.first_seed, options).parameters;
     counts["warnings"] = HasChangedNothing(record) ? Json::array({kNothingChanged}) : Json::array();
     json["application"] = counts;
+  }
+  if (options.external != nullptr) {
+    json["calls"] = Json::array();
+    for (const CallCoverage& call : options.external->Coverage(record)) {
+      json["calls"].push_back({{"call", call.call},
+                               {"tried", call.tried},
+                               {"not_triggered", call.not_triggered},
+                               {"untried", call.untried}});
+    }
   }
   if (!record.failures.empty()) {  // reports the first failure
     json["property"] = record.failures.front().failure.property;

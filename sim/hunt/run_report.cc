@@ -8,6 +8,7 @@
 
 #include "core/assert.h"
 #include "sim/hunt/application_report.h"
+#include "sim/program/program.h"
 
 namespace lockstep::sim {
 namespace {
@@ -94,7 +95,18 @@ RunResult ResultOf(const WorkerPool::Outcome& outcome) {
                              : Failure{kHang, outcome.death}};
 }
 
+std::string FailedTestOf(const Failure& failure) {
+  const std::string verdict = failure.text.substr(0, failure.text.find('\n'));
+  const std::size_t at = verdict.find(kFirstFailedTest);
+  return failure.property == kProgramFailed && at != std::string::npos
+             ? verdict.substr(at + std::strlen(kFirstFailedTest))
+             : "";
+}
+
 std::string CauseOf(const Failure& failure) {
+  if (const std::string test = FailedTestOf(failure); !test.empty()) {
+    return failure.property + ": " + test;
+  }
   std::string place;
   bool in_number = false;
   bool in_quotes = false;

@@ -36,8 +36,11 @@ RunResult ResultOf(const WorkerPool::Outcome& outcome);
 inline constexpr char kCrash[] = "crash";
 inline constexpr char kHang[] = "hang";
 
+// Returns the test that an external program reported as the first to fail, or "".
+std::string FailedTestOf(const Failure& failure);
+
 // What is broken and where, the same for all failures that look alike: the property and the text
-// without what differs between runs, its numbers and quoted values. One line.
+// without what differs between runs, its numbers and quoted values; or else the failed test. One line.
 std::string CauseOf(const Failure& failure);
 
 // Whether two failures are of one kind: the same property is broken and, since all assertions are

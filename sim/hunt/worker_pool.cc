@@ -72,10 +72,10 @@ std::optional<std::string> ReadMessage(int socket) {
 
 }  // namespace
 
-WorkerPool::WorkerPool(unsigned jobs, Duration time_max, Work work)
-    : time_max_(time_max), work_(std::move(work)) {
-  for (unsigned i = 0; i < jobs; ++i) {
-    workers_.push_back(Spawn());
+WorkerPool::WorkerPool(unsigned jobs, Duration time_max, Work work, bool adapts)
+    : jobs_(jobs), time_max_(time_max), work_(std::move(work)) {
+  if (adapts) {
+    capacity_.emplace();
   }
 }
 
@@ -115,15 +115,22 @@ WorkerPool::Worker WorkerPool::Spawn() {
 }
 
 bool WorkerPool::HasIdle() const {
-  return std::any_of(workers_.begin(), workers_.end(), [](const Worker& w) { return !w.busy; });
+  return busy_workers() < jobs_ ||
+         (capacity_ && capacity_->available() && busy_workers() < kJobsMax);
 }
 
-bool WorkerPool::Busy() const {
-  return std::any_of(workers_.begin(), workers_.end(), [](const Worker& w) { return w.busy; });
+unsigned WorkerPool::busy_workers() const {
+  return static_cast<unsigned>(std::ranges::count(workers_, true, &Worker::busy));
 }
 
 void WorkerPool::Order(std::uint64_t id, std::string_view order) {
-  Worker& worker = *std::ranges::find_if(workers_, [](const Worker& w) { return !w.busy; });
+  if (capacity_.has_value()) {
+    capacity_->Take();
+  }
+  if (busy_workers() == workers_.size()) {
+    workers_.push_back(Spawn());
+  }
+  Worker& worker = *std::ranges::find(workers_, false, &Worker::busy);
   worker.id = id;
   worker.busy = true;
   worker.waited = Duration();
@@ -147,6 +154,9 @@ std::vector<WorkerPool::Outcome> WorkerPool::Wait(Duration timeout) {
   const Duration waited = std::min(stopwatch.Elapsed(), Milliseconds(wait_ms));
   for (Worker& worker : workers_) {
     worker.waited = worker.waited + waited;
+  }
+  if (capacity_.has_value()) {
+    capacity_->Measure();
   }
   if (interrupted) {
     return {};

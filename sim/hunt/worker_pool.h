@@ -9,13 +9,17 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "core/types.h"
+#include "sim/hunt/spare_capacity.h"
 
 namespace lockstep::sim {
+
+inline constexpr unsigned kJobsMax = 256;
 
 class WorkerPool {
  public:
@@ -36,21 +40,22 @@ class WorkerPool {
     std::string death;   // else: what became of the worker, in words
   };
 
-  // Forks `jobs` workers. An order that takes longer than `time_max` of real time ends its worker. Time in which
+  // Forks up to `jobs` workers, as orders need them; with `adapts`, more while the machine has spare capacity. An order that takes longer than `time_max` of real time ends its worker. Time in which
   // nobody waits does not count: this process may have been stopped, and the workers with it.
-  // REQUIRES: no thread runs, jobs > 0. Throws std::runtime_error if the system has no process
-  // left.
-  WorkerPool(unsigned jobs, Duration time_max, Work work);
+  // REQUIRES: no thread runs, jobs > 0.
+  WorkerPool(unsigned jobs, Duration time_max, Work work, bool adapts = false);
   // Kills those that still work.
   ~WorkerPool();
 
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
 
-  bool HasIdle() const;  // some worker has nothing to do
-  bool Busy() const;     // some worker has
+  bool HasIdle() const;  // another order may begin
+  bool Busy() const { return busy_workers() > 0; }
+  unsigned busy_workers() const;
 
-  // Gives an order to an idle worker. REQUIRES: HasIdle().
+  // Gives an order to an idle worker. Throws std::runtime_error if the system has no process left.
+  // REQUIRES: HasIdle().
   void Order(std::uint64_t id, std::string_view order);
 
   // What orders led to, each told once, in no particular order. Returns with nothing after
@@ -70,6 +75,8 @@ class WorkerPool {
   Outcome Collect(Worker& worker);
   Outcome End(Worker& worker, Fate fate);
 
+  const unsigned jobs_;
+  std::optional<SpareCapacity> capacity_;
   const Duration time_max_;
   const Work work_;
   std::vector<Worker> workers_;

@@ -288,14 +288,18 @@ void SimNode::AlterMemory(kv::Image* image) {
 // As in lockstepd, the files count as corrupt from now on.
 void SimNode::Diverged(const std::string& why) {
   Notify(&NodeListener::Diverged, why);
-  Exit(why);
   if (machine_.flags.repair) {
-    has_diverged_ = true;
-    server::MarkDiverged(machine_.files, machine_.flags.data_dir, why)
-        .IgnoreError();  // the divergence would be detected again
-    return;
+    return DiscardData(why);
   }
+  Exit(why);
   GiveUp();
+}
+
+void SimNode::DiscardData(const std::string& why) {
+  Exit(why);
+  has_diverged_ = true;
+  server::MarkDiverged(machine_.files, machine_.flags.data_dir, why)
+      .IgnoreError();  // a divergence would be detected again
 }
 
 // ---- The replica

@@ -155,6 +155,9 @@ class SimNode final : private Machine::Owner {
   void WipeAndStartFresh();
   // Calls Wipe(). The next start uses auto-join, and gets a new ID as a repair does.
   void LoseVolume();
+  // Makes the process exit, and the next one discard the data and repair the node under a new ID.
+  // REQUIRES: running(), and the setting `repair`.
+  void DiscardData(const std::string& why);
   // Whether the node's history is not the one that the Judge models: it uses a member's ID without being that member,
   // or a drill has forked its cluster.
   bool has_foreign_identity() const { return has_foreign_identity_; }

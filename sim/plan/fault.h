@@ -103,6 +103,15 @@ enum class FaultKind : std::uint8_t {
   kStaleRead,
   kExpireToken,
   kNoSpace,
+  kWithholdKeepAlives,
+  kSilenceConnection,
+  kCutOff,
+  kHalfOpen,
+  kResetConnections,
+  kPauseClient,
+  kRevokeLease,
+  kRestoreBackup,
+  kNewMember,
 };
 
 enum class RequestKind : std::uint8_t { kAny, kRead, kWrite, kWatch, kLease };
@@ -113,12 +122,17 @@ struct RequestTrigger {
   RequestKind kind = RequestKind::kWrite;
   std::uint64_t nth = 1;
   std::string prefix = {};
+  std::string method = {};  // such as "KV.Txn"; if set, `kind` is kAny
+  std::string key = {};     // a pattern for the request's first key, in which * is any bytes
+  std::optional<FaultKind> after = {};  // requests count only once such a fault has begun
 
   friend bool operator==(const RequestTrigger&, const RequestTrigger&) = default;
 };
 
 // As Fault::node: the leader with the highest term at the moment when the fault begins.
 inline constexpr std::uint64_t kCurrentLeader = 0;
+// As Fault::node: the member that gets the request of Fault::request.
+inline constexpr std::uint64_t kCalledMember = 1 << 16;
 
 // As Fault::lasts: the fault does not end with the others, but after the liveness phase, in which a healthy quorum must
 // serve every request.

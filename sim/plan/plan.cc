@@ -22,6 +22,7 @@ Settings ProgramSettings() {
           .reports_losses = 1,
           .disk_min_us = 20,
           .disk_spread_us = 0,
+          .repair = 1,
           .serves_program = true};
 }
 

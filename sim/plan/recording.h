@@ -28,16 +28,20 @@ inline constexpr FaultKind kServedClusterFaults[] = {
 
 struct ProgramInput {
   enum class Kind : std::uint8_t {
-    kCall,    // begins a unary call with the request `data`
-    kOpen,    // begins a streaming call
-    kSend,    // the request `data` on that stream
-    kClose,   // no further request follows on it
-    kCancel,  // the program has left the call
-    kInject,  // the program injects `fault`
-    kHeal,    // it ends all faults
-    kExit,    // it has ended; `data` says how it failed, or is empty
+    kCall,     // begins a unary call with the request `data`
+    kOpen,     // begins a streaming call
+    kSend,     // the request `data` on that stream
+    kClose,    // no further request follows on it
+    kCancel,   // the program has left the call
+    kInject,   // the program injects `fault`
+    kHeal,     // it ends all faults
+    kExit,     // it has ended; `data` says how it failed, or is empty
+    kRestore,  // `fault` has returned the cluster to this moment; the inputs in between are dropped
+    kRestart,  // the program has stopped the cluster, and starts it again
+    kIdle,     // only time has passed
   };
   bool begins_call() const { return kind == Kind::kCall || kind == Kind::kOpen; }
+  bool has_fault() const { return kind == Kind::kInject || kind == Kind::kRestore; }
 
   SimTime at = {};  // whole microseconds
   Kind kind = Kind::kCall;

@@ -1,6 +1,5 @@
 // Compares an external program's traffic with the committed data, and finds patterns that usually are bugs of that
 // program. They are only hints, since its intent is unknown. docs/simulator/serve.md has the rules.
-// A note is an event that a correct program survives, and so is reported only after a failure.
 
 #ifndef LOCKSTEP_SIM_PROGRAM_HINTS_H_
 #define LOCKSTEP_SIM_PROGRAM_HINTS_H_
@@ -15,10 +14,12 @@
 #include <utility>
 #include <vector>
 
+#include "net/transport.h"
 #include "sim/base/scheduler.h"
 #include "sim/base/violation.h"
 #include "sim/check/model/model_store.h"
 #include "sim/history/history.h"
+#include "sim/program/clients.h"
 #include "sim/program/request_info.h"
 
 namespace lockstep::sim {
@@ -30,24 +31,27 @@ struct Hint {
   std::vector<Evidence> evidence;
 };
 
-// In both classes, `call` is a call's number in the trace, and `store` is the committed data. All arguments of the
+struct Findings {
+  std::vector<Hint> hints;
+  // A correct program can cause these too, for example by ending before it has recovered.
+  std::vector<Hint> hints_after_failure;
+  // Events that a correct program survives. They too are reported only after a failure.
+  std::vector<Hint> notes;
+};
+
+// In all classes, `call` is a call's number in the trace, and `store` is the committed data. All arguments of the
 // constructors must outlive them.
 
 // Finds writes that took effect twice, and writes that outlasted a lock.
 class WriteHints {
  public:
-  WriteHints(const ModelStore& store, const Scheduler& scheduler)
-      : store_(store), scheduler_(scheduler) {}
+  WriteHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
+      : store_(store), scheduler_(scheduler), clients_(clients) {}
 
-  void Sent(std::uint64_t call, std::uint64_t connection, std::string_view method,
-            const RequestInfo& request);
-  void Received(std::uint64_t call, std::uint64_t connection, std::string_view method,
-                const std::string& response);
+  void Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request);
+  void Received(std::uint64_t call, const std::string& response);
   void Ended(std::uint64_t call, history::Outcome outcome);
-
-  // Whether the client behind `connection` is known to use `lease`.
-  bool UsesLease(std::uint64_t connection, LeaseId lease) const;
-  void AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const;
+  void AddTo(Findings* findings) const;
 
  private:
   // Also a lease grant, since that shows that a client has noticed the loss of its lock.
@@ -62,11 +66,7 @@ class WriteHints {
   };
   using Writes = std::map<std::uint64_t, Write>;  // by call
 
-  // Connections that name the same lease belong to one client, which one of them represents.
-  void Link(std::uint64_t connection, std::int64_t lease);
-  std::uint64_t Representative(std::uint64_t connection) const;
-  // Connections with only one request all count as client 0.
-  std::uint64_t ClientOf(const Write& write) const;
+  std::uint64_t ClientOf(const Write& write) const { return clients_.ClientOf(write.connection); }
 
   // Returns the change that a write with an unknown outcome has made, or null.
   const ModelStore::Change* EffectOf(const Write& write, const std::set<Revision>& claimed) const;
@@ -80,47 +80,61 @@ class WriteHints {
   Revision ExpiryOf(const Write& put) const;
   std::optional<Hint> FindUnfencedWrite(Writes::const_iterator lock,
                                         const std::set<Revision>& claimed) const;
+  // Whether another client has acquired the lock since its holder lost it.
+  bool WasTakenOver(const Write& lock) const;
 
   const ModelStore& store_;
   const Scheduler& scheduler_;
+  const ProgramClients& clients_;
   Writes writes_;
   std::map<std::uint64_t, std::uint64_t> value_counts_;  // of successful puts, by fingerprint
-  std::map<std::uint64_t, std::uint64_t> requests_;      // their number, by connection
-  std::map<std::uint64_t, std::uint64_t> parents_;       // a union-find forest of connections
-  std::map<std::int64_t, std::uint64_t> lease_users_;    // the first connection that named each
   std::map<std::int64_t, Revision> revoked_;             // when the program asked for that
 };
 
-// Finds changes that fell between a broken watch, or a read, and the next watch of the same range.
+// Finds changes that fell between a broken watch, or a read, and the next watch of the same range; and watches that
+// were never resumed.
 class WatchHints {
  public:
-  WatchHints(const ModelStore& store, const Scheduler& scheduler)
-      : store_(store), scheduler_(scheduler) {}
+  WatchHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
+      : store_(store), scheduler_(scheduler), clients_(clients) {}
 
-  void Sent(std::uint64_t call, const RequestInfo& request);
+  void Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request);
   void Received(std::uint64_t call, const std::string& response);
-  void Ended(std::uint64_t call, bool is_broken);
-  void AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const;
+  void Ended(std::uint64_t call, const net::CallStatus& status);
+  void AddTo(Findings* findings) const;
 
  private:
+  // A watch that the cluster or the network has ended.
+  struct Loss {
+    std::uint64_t call = 0;
+    std::uint64_t connection = 0;
+    Revision known;
+    std::string cause;
+  };
   struct Range {
     Revision known;  // the program has seen all changes up to this
     std::uint64_t watches = 0;
     std::uint64_t last_call = 0;  // the last read, or the last broken watch
     bool is_broken = false;
-    SimTime continues_until;  // a later watch is unrelated to that call
+    SimTime last_call_ended;
+    std::deque<Loss> losses;  // each later watch resumes one
     // Dropped if a read follows before `gap_read_by`.
     std::optional<Hint> gap;
+    bool gap_is_certain =
+        false;  // the watch has followed so soon that it must be the same client's
     SimTime gap_read_by;
   };
   struct Stream {
+    std::uint64_t connection = 0;
     std::deque<std::pair<RequestInfo, SimTime>> creating;
     std::map<std::int64_t, Range*> watches;  // by watch ID
   };
 
   Range& RangeOf(const kv::KeyRange& keys) { return ranges_[{keys.key, keys.end}]; }
   Range& Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
-  void Closed(std::uint64_t call, Range& range, bool is_broken) const;
+  // `cause` is empty if the program has closed the watch.
+  void Closed(std::uint64_t call, Range& range, const std::string& cause);
+  std::optional<Hint> FindLostWatch(const kv::KeyRange& keys, const Range& range) const;
   // Returns the first change of `keys` in (after, last], or null.
   const ModelStore::Change* FirstChange(const kv::KeyRange& keys, Revision after,
                                         Revision last) const;
@@ -129,11 +143,61 @@ class WatchHints {
 
   const ModelStore& store_;
   const Scheduler& scheduler_;
+  const ProgramClients& clients_;
   std::map<std::pair<std::string, std::string>, Range> ranges_;
   std::map<std::uint64_t, std::pair<RequestInfo, Revision>>
       reads_;  // by call, with the revision at its start
   std::optional<Hint> last_stale_read_;
+  std::optional<Hint> last_future_watch_;
   std::map<std::uint64_t, Stream> streams_;  // by call
+};
+
+// Finds clients that repeat a request which cannot succeed, and keys that expired and were never put again.
+class StuckHints {
+ public:
+  StuckHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
+      : store_(store), scheduler_(scheduler), clients_(clients) {}
+
+  void Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request,
+            const std::string& token);
+  void Received(std::uint64_t call, const std::string& response);
+  void Ended(std::uint64_t call, const net::CallStatus& status);
+  void AddTo(Findings* findings) const;
+
+ private:
+  // The latest request of a call.
+  struct Pending {
+    std::uint64_t connection = 0;
+    RequestInfo request;
+    std::string token;
+    SimTime sent;
+  };
+  // The requests that failed for one permanent cause.
+  struct Futile {
+    SimTime refused;  // first
+    std::uint64_t first_call = 0;
+    std::uint64_t repeats = 0;
+    std::uint64_t last_call = 0;
+    std::uint64_t connection = 0;
+    std::string method = {};
+  };
+  using ExpiredKey = std::pair<const ModelStore::Change*, std::int64_t>;  // its deletion and lease
+
+  void CountFutile(std::uint64_t call, const std::string& cause, const std::string& token = "");
+  // Returns, by pattern, the keys whose lease expired although the program had renewed it, less one for each key that
+  // was later created with a lease.
+  std::map<std::string, std::deque<ExpiredKey>> FindUnreplacedKeys() const;
+
+  const ModelStore& store_;
+  const Scheduler& scheduler_;
+  const ProgramClients& clients_;
+  std::map<std::uint64_t, Pending> pending_;                      // by call
+  std::map<std::pair<std::string, std::string>, Futile> futile_;  // by cause and token
+  // The call and the connection of each lease's last keep-alive.
+  std::map<std::int64_t, std::pair<std::uint64_t, std::uint64_t>> renewals_;
+  std::set<std::int64_t> revoked_;                      // by the program
+  std::set<Revision> deletions_;                        // likewise
+  std::pair<Revision, Hint> last_failed_registration_;  // with the store's revision at that time
 };
 
 }  // namespace lockstep::sim

@@ -1,59 +1,35 @@
 #include "sim/program/program.h"
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "sim/report/traced_transport.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "sim/program/call.h"
 
 namespace lockstep::sim {
 namespace {
 
 // Each call has a stack, which takes two of the kernel's 65,530 memory mappings.
 constexpr std::size_t kProgramCallsMax = 25'000;
-constexpr std::size_t kRequestTextMax = 120;
 constexpr std::ptrdiff_t kTriggersInProof = 4;
 
-// etcd responds with this if it cannot tell whether a request took effect.
-net::CallStatus RequestTimedOut() {
-  return {.code = absl::StatusCode::kUnavailable, .text = "etcdserver: request timed out"};
+// A new member would have no machine and no port.
+bool AddsMember(const std::string& method) {
+  return method == "Cluster.MemberAdd" || method == "Cluster.JoinCluster" ||
+         method == "Cluster.Replace";
 }
 
 }  // namespace
-
-struct Program::Call {
-  Call(const ProgramInput& first, UserWorld& world)
-      : head(first),
-        method(first.method),
-        traced{.number = world.recorder.NextCall(), .client = 0, .node = first.node},
-        process(world.scheduler, nullptr, Random(0)) {}
-
-  bool is_unary() const { return head.kind == ProgramInput::Kind::kCall; }
-  bool is_watch() const {
-    return head.method.ends_with(".Watch/Watch") || head.method.ends_with("/Observe");
-  }
-
-  ProgramInput head;
-  const TracedMethod method;
-  const story::Call traced;
-  std::vector<std::string> requests;  // not yet passed to the network
-  bool closes = false;                // after those
-  std::set<std::size_t> holds;        // by fault number
-  bool loses_response = false;
-  bool has_started = false;
-  bool has_ended = false;             // for the program
-  net::CallStream* stream = nullptr;  // owned by the task
-  Process process;  // last: its destructor unwinds the task, which cancels the call
-};
 
 Program::Program(UserWorld& world, Trace& trace, std::function<void(const Fault&)> begin_fault)
     : world_(world),
       trace_(trace),
       begin_fault_(std::move(begin_fault)),
-      write_hints_(world.judge.reference().store(), world.scheduler),
-      watch_hints_(world.judge.reference().store(), world.scheduler) {}
+      write_hints_(world.judge.reference().store(), world.scheduler, clients_),
+      watch_hints_(world.judge.reference().store(), world.scheduler, clients_),
+      stuck_hints_(world.judge.reference().store(), world.scheduler, clients_) {}
 
 Program::~Program() = default;
 
@@ -87,11 +63,10 @@ void Program::Begin(const ProgramInput& input) {
   last_call_ = call.traced.number;
   if (call.is_watch()) {
     call.holds = watch_holds_;
+    ++open_watch_streams_;
   }
-  for (const auto& [name, value] : input.headers) {
-    if (name == "token") {
-      tokens_.insert(value);
-    }
+  if (const std::string token = call.token(); !token.empty()) {
+    tokens_.insert(token);
   }
   if (world_.recorder.on()) {
     world_.recorder.Called(
@@ -103,6 +78,10 @@ void Program::Begin(const ProgramInput& input) {
   if (calls_.size() > kProgramCallsMax) {
     Deliver(call, {},
             net::CallStatus{absl::StatusCode::kResourceExhausted, "etcdserver: too many requests"});
+  } else if (AddsMember(call.method.name())) {
+    Deliver(call, {},
+            net::CallStatus{absl::StatusCode::kUnimplemented,
+                            "lockstep-sim: a simulated cluster cannot add members"});
   }
 }
 
@@ -111,22 +90,34 @@ void Program::Send(Call& call, const std::string& request) {
   if (world_.recorder.on() && !call.is_unary()) {
     RecordMessage(call, "request", "-> " + call.method.name() + " " + call.method.Request(request));
   }
-  const RequestInfo info = DecodeRequestInfo(call.head.method, request);
-  write_hints_.Sent(call.traced.number, call.head.connection, call.head.method, info);
-  watch_hints_.Sent(call.traced.number, info);
+  const RequestInfo info = Observe(call, request);
   call.requests.push_back(request);
-
-  triggering_ = &call;
-  for (Armed& armed : armed_) {
-    const RequestTrigger trigger = armed.fault.request.value_or(RequestTrigger());
-    if (info.Matches(trigger) && ++armed.matches == trigger.nth && HasTarget(armed.fault.kind)) {
-      begin_fault_(armed.fault);
+  call.lease = info.lease;
+  for (const auto& [fault, lease] : withheld_) {
+    if (info.is_keep_alive() && lease.value == static_cast<std::uint64_t>(info.lease)) {
+      call.holds.insert(fault);
     }
   }
-  triggering_ = nullptr;
-  std::erase_if(armed_, [](const Armed& armed) {
-    return armed.matches == armed.fault.request.value_or(RequestTrigger()).nth;
-  });
+  BeginTriggeredFaults(call, info);
+}
+
+RequestInfo Program::Observe(Call& call, const std::string& request) {
+  const ModelStore& store = world_.judge.reference().store();
+  const std::uint64_t connection = call.head.connection;
+  RequestInfo info = DecodeRequestInfo(call.head.method, request);
+  if (info.kind == RequestKind::kLease) {
+    info.key = store.FirstKeyOf({static_cast<std::uint64_t>(info.lease)});
+  }
+  clients_.CountRequest(connection);
+  clients_.Link(connection, info.lease);
+  write_hints_.Sent(call.traced.number, connection, info);
+  watch_hints_.Sent(call.traced.number, connection, info);
+  stuck_hints_.Sent(call.traced.number, connection, info, call.token());
+  requests_.push_back({info,
+                       call.head.timeout,
+                       {true, open_watch_streams_ > 0, !store.leases().empty(), !tokens_.empty()}});
+  requests_.back().info.puts = RequestInfo::Puts();
+  return info;
 }
 
 void Program::Pump(Call& call) {
@@ -136,7 +127,7 @@ void Program::Pump(Call& call) {
   if (!std::exchange(call.has_started, true)) {
     call.process.Start([this, &call] { Run(call); });
   }
-  if (call.stream == nullptr || call.has_ended) {
+  if (call.stream == nullptr || call.has_ended || call.is_lost) {
     return;
   }
   for (const std::string& request : std::exchange(call.requests, {})) {
@@ -183,13 +174,22 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
   if (response.has_value() && call.loses_response && (call.is_unary() || call.requests.empty())) {
     response.reset();
     end = RequestTimedOut();
+    call.is_lost = call.fails_after.has_value();
+  }
+  if (call.is_lost && (!end || end->ok() || end->text == RequestTimedOut().text)) {
+    return;
   }
   const std::uint64_t number = call.traced.number;
   const std::string text = world_.recorder.on() && response ? call.method.Response(*response) : "";
   if (response.has_value()) {
     trace_.Add(response->size());
-    write_hints_.Received(number, call.head.connection, call.head.method, *response);
+    if (call.head.method.ends_with("/LeaseGrant")) {
+      clients_.Link(call.head.connection,
+                    ParseAs<etcdserverpb::LeaseGrantResponse>(*response).id());
+    }
+    write_hints_.Received(number, *response);
     watch_hints_.Received(number, *response);
+    stuck_hints_.Received(number, *response);
     if (world_.recorder.on() && !end) {
       RecordMessage(call, "response", "<- " + call.method.name() + " " + text);
     }
@@ -203,7 +203,9 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
        : outcome == history::Outcome::kFail ? counts_.failed
                                             : counts_.unknown);
     write_hints_.Ended(number, outcome);
-    watch_hints_.Ended(number, /*is_broken=*/end->code == absl::StatusCode::kUnavailable);
+    watch_hints_.Ended(number, *end);
+    stuck_hints_.Ended(number, *end);
+    open_watch_streams_ -= call.is_watch() ? 1 : 0;
     if (world_.recorder.on()) {
       world_.recorder.CallEnded(call.traced, outcome, call.method.name(),
                                 response ? text : end->text);
@@ -230,95 +232,44 @@ void Program::RecordMessage(const Call& call, const char* what, const std::strin
                           .text = text});
 }
 
-// ---- Faults
-
-bool Program::HasTarget(FaultKind kind) const {
-  return kind == FaultKind::kExpireToken
-             ? !tokens_.empty()
-             : kind != FaultKind::kExpireLease || ChooseLease() != LeaseId();
-}
-
-void Program::FaultBegins(const Fault& fault, const std::string& description) {
-  begun_.push_back(fault);
-  log_.push_back("fault: " + description);
-  if (triggering_ != nullptr) {
-    const TracedMethod& method = triggering_->method;
-    const std::string request = method.Request(triggering_->requests.back());
-    absl::StrAppend(&log_.back(), ", at ", method.name(), " ", request.substr(0, kRequestTextMax),
-                    request.size() > kRequestTextMax ? " ..." : "");
-    triggers_.push_back(CallEvidence(triggering_->traced.number));
-  }
-}
-
-void Program::LoseRequest() {
-  triggering_->has_started = true;
-  Deliver(*triggering_, {}, RequestTimedOut());
-}
-
-void Program::LoseResponse() { triggering_->loses_response = true; }
-
-void Program::HoldRequest(std::size_t fault) {
-  if (triggering_ != nullptr) {
-    triggering_->holds.insert(fault);
-  }
-}
-
-void Program::BreakWatches(std::size_t fault) {
-  watch_holds_.insert(fault);
-  for (const auto& [id, call] : calls_) {
-    if (call->is_watch()) {
-      Deliver(*call, {}, net::CallStatus{absl::StatusCode::kUnavailable, "transport is closing"});
-    }
-  }
-}
-
-void Program::Release(std::size_t fault) {
-  watch_holds_.erase(fault);
-  for (const auto& [id, call] : calls_) {
-    if (call->holds.erase(fault) != 0) {
-      Pump(*call);
-    }
-  }
-}
-
-NodeId Program::member_of_request() const {
-  return triggering_ != nullptr ? triggering_->head.node : NodeId();
-}
-
-LeaseId Program::ChooseLease() const {
-  const ModelStore& store = world_.judge.reference().store();
-  std::optional<std::tuple<bool, Revision, LeaseId>> best;
-  for (const auto& [id, lease] : store.leases()) {
-    Revision oldest{kv::kUnlimited};
-    for (const std::string& key : store.KeysOf(id)) {
-      oldest = std::min(oldest, store.keys().at(key).create_revision);
-    }
-    const bool is_own =
-        triggering_ != nullptr && write_hints_.UsesLease(triggering_->head.connection, id);
-    const std::tuple rank(!is_own, oldest, id);
-    best = std::min(rank, best.value_or(rank));
-  }
-  return best ? std::get<LeaseId>(*best) : LeaseId();
-}
-
 // ---- The verdict
 
+void Program::RecordClients() {
+  std::uint64_t number = 0;
+  for (const std::vector<std::uint64_t>& connections : clients_.Connections()) {
+    ++number;
+    world_.recorder.Record({.kind = story::Kind::kNote,
+                            .what = "client",
+                            .client = number,
+                            .text = absl::StrCat("client ", number, ": connections ",
+                                                 absl::StrJoin(connections, ", "))});
+  }
+}
+
 void Program::Exit(const std::string& failure) {
-  std::vector<Hint> hints;
-  std::vector<Hint> notes;
-  watch_hints_.AddTo(&hints, &notes);
-  write_hints_.AddTo(&hints, &notes);
-  if (failure.empty() && hints.empty()) {
-    return;
+  if (world_.recorder.on()) {
+    RecordClients();
   }
-  const std::string kind = hints.empty() ? "note" : "hint";
-  const std::vector<Hint>& findings = hints.empty() ? notes : hints;
-  for (const Hint& finding : findings) {
-    log_.push_back(kind + ": " + finding.text);
-    world_.recorder.Record(
-        {.kind = story::Kind::kNote, .what = kind, .client = 0, .text = log_.back()});
+  Findings found;
+  watch_hints_.AddTo(&found);
+  stuck_hints_.AddTo(&found);
+  write_hints_.AddTo(&found);
+  std::vector<Hint> hints = found.hints;
+  if (failure.empty()) {
+    found.notes.clear();
+  } else {
+    hints.insert(hints.end(), found.hints_after_failure.begin(), found.hints_after_failure.end());
+    hints.resize(std::min(hints.size(), kHintsMax));
   }
-  if (failure.empty() && !world_.plan.recording.fails_on_hints) {
+  for (const auto& [kind, all] : {std::pair("hint", &hints), std::pair("note", &found.notes)}) {
+    for (const Hint& finding : *all) {
+      log_.push_back(absl::StrCat(kind, ": ", finding.text));
+      world_.recorder.Record(
+          {.kind = story::Kind::kNote, .what = kind, .client = 0, .text = log_.back()});
+    }
+  }
+  const std::vector<Hint>& findings = hints.empty() ? found.notes : hints;
+  if (failure.empty() && (hints.empty() || !world_.plan.recording.fails_on_hints)) {
     return;
   }
   std::vector<Evidence> evidence =

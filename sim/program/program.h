@@ -17,7 +17,9 @@
 
 #include "net/transport.h"
 #include "sim/plan/recording.h"
+#include "sim/program/clients.h"
 #include "sim/program/hints.h"
+#include "sim/program/profile.h"
 #include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
@@ -25,6 +27,8 @@ namespace lockstep::sim {
 // The properties that an external program breaks: by failing, and by a hint if those are to fail the run.
 inline constexpr char kProgramFailed[] = "command";
 inline constexpr char kProgramHint[] = "hint";
+// Precedes a test's name at the end of a failure's first line.
+inline constexpr char kFirstFailedTest[] = "; the first failed test is ";
 
 // A healthy cluster has applied the command of a fault, such as a compaction, after half of this time.
 inline constexpr Duration kFaultEffectTime = Milliseconds(10);
@@ -35,6 +39,16 @@ struct ProgramOutput {
   std::uint64_t call = 0;
   std::optional<std::string> response = {};
   std::optional<net::CallStatus> end = {};
+};
+
+// The beginning or end of a fault that only the shell can carry out, such as one of a socket. The inputs record its
+// effects, so a replay ignores it.
+struct ShellFault {
+  Fault fault;
+  std::size_t number = 0;  // among the run's faults
+  bool begins = true;
+  NodeId node = {};  // of the request that it has met, at its beginning
+  std::uint64_t connection = 0;
 };
 
 class Program {
@@ -50,23 +64,31 @@ class Program {
   // Throws Violation if `failure` is not empty, or if there is a hint and the plan says so.
   void Exit(const std::string& failure);
   const story::OperationCounts& counts() const { return counts_; }
+  const std::vector<SeenRequest>& requests() const { return requests_; }
   std::function<void(ProgramOutput)> on_output = [](const ProgramOutput&) {};
+  std::function<void(const ShellFault&)> on_shell_fault = [](const ShellFault&) {};
 
   // Begins `fault` at the request that its trigger names, counted from now. Without a trigger, that is the next write.
   void Arm(const Fault& fault) { armed_.push_back({fault}); }
   void Disarm() { armed_.clear(); }
+  void Disarm(const Fault& fault);
   // Must be called when any fault begins.
   void FaultBegins(const Fault& fault, const std::string& description);
-  const std::vector<Fault>& begun_faults() const { return begun_; }
-  // A line for each of them, with the request that it met, and after Exit() one for each hint.
+  // A line for each fault that has begun, with the request that it met, and after Exit() one for each hint.
   const std::vector<std::string>& log() const { return log_; }
 
   // ---- For sim/faults/program.cc. "The request" has triggered the fault that is beginning; there may be none.
 
-  void LoseRequest();
-  void LoseResponse();
-  // Keeps the request from the cluster until Release(fault). `fault` is the fault's number.
+  // `fault` is always a fault's number. These two fail the call at once, or else at Release(*fault).
+  void LoseRequest(std::optional<std::size_t> fault);
+  void LoseResponse(std::optional<std::size_t> fault);
+  // Keeps the request from the cluster until Release(fault).
   void HoldRequest(std::size_t fault);
+  // Holds the request, and each stream on which a keep-alive for `lease` arrives.
+  void WithholdKeepAlives(std::size_t fault, LeaseId lease);
+  // Fails all open calls, as the loss of their connections does.
+  void EndCalls();
+  void PassToShell(const Fault& fault, std::size_t number, bool begins);
   // Ends all watch streams, and holds new ones likewise.
   void BreakWatches(std::size_t fault);
   void Release(std::size_t fault);
@@ -74,7 +96,9 @@ class Program {
   // Returns the member that gets the request, or 0.
   NodeId member_of_request() const;
   // Returns the lease whose loss the request's client would feel most: that of its oldest key. 0 if there is no lease.
-  LeaseId ChooseLease() const;
+  LeaseId OldestLease() const;
+  // Returns the lease that the request names, if that exists, or else OldestLease().
+  LeaseId LeaseOfRequest() const;
 
  private:
   struct Call;
@@ -92,22 +116,31 @@ class Program {
   void Deliver(Call& call, std::optional<std::string> response, std::optional<net::CallStatus> end);
   void RecordMessage(const Call& call, const char* what, const std::string& text);
   void EraseSoon(const Call& call);
+  RequestInfo Observe(Call& call, const std::string& request);
+  // Begins the faults that have waited for this request.
+  void BeginTriggeredFaults(Call& call, const RequestInfo& request);
   // False if there is no token or lease for the fault to expire.
   bool HasTarget(FaultKind kind) const;
+  void RecordClients();
 
   UserWorld& world_;
   Trace& trace_;
   const std::function<void(const Fault&)> begin_fault_;
+  ProgramClients clients_;
   WriteHints write_hints_;
   WatchHints watch_hints_;
+  StuckHints stuck_hints_;
 
   std::vector<Armed> armed_;
   Call* triggering_ = nullptr;
   std::set<std::size_t> watch_holds_;
+  std::map<std::size_t, LeaseId> withheld_;  // by fault
   std::set<std::string> tokens_;
   std::set<std::string> expired_tokens_;
 
   story::OperationCounts counts_;
+  std::vector<SeenRequest> requests_;
+  std::uint64_t open_watch_streams_ = 0;
   std::vector<Fault> begun_;
   std::vector<std::string> log_;
   std::vector<Evidence> triggers_;                        // the calls that have met a fault

@@ -1,11 +1,15 @@
 #include "sim/program/request_info.h"
 
+#include <google/protobuf/descriptor.h>
+
 #include <algorithm>
 
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/kv.pb.h"
+#include "sim/program/key_pattern.h"
+#include "sim/report/traced_transport.h"
 
 namespace lockstep::sim {
 namespace {
@@ -90,7 +94,10 @@ class RequestDecoder {
       info_.is_conditional = !watch.create_request().filters().empty();
     }
   }
-  void Add(const etcdserverpb::LeaseGrantRequest& grant) { NameLease(grant.id()); }
+  void Add(const etcdserverpb::LeaseGrantRequest& grant) {
+    NameLease(grant.id());
+    info_.ttl_seconds = grant.ttl();
+  }
   void Add(const etcdserverpb::LeaseRevokeRequest& revoke) { NameLease(revoke.id()); }
   void Add(const etcdserverpb::LeaseKeepAliveRequest& renewal) { NameLease(renewal.id()); }
   void Add(const v3lockpb::LockRequest& lock) { Lock(lock.name(), lock.lease()); }
@@ -118,6 +125,8 @@ bool RequestInfo::Matches(const RequestTrigger& trigger) const {
     return range.key.starts_with(trigger.prefix);
   };
   return (trigger.kind == RequestKind::kAny || trigger.kind == kind) &&
+         (trigger.method.empty() || trigger.method == method) &&
+         (trigger.key.empty() || MatchesPattern(key, trigger.key)) &&
          (trigger.prefix.empty() || std::ranges::any_of(ranges, has_prefix));
 }
 
@@ -128,7 +137,7 @@ Revision RevisionOfResponse(const std::string& response) {
               : 0};
 }
 
-RequestInfo DecodeRequestInfo(std::string_view method, const std::string& request) {
+RequestInfo DecodeRequestInfo(std::string_view path, const std::string& request) {
   using Decoder = RequestDecoder;
   static constexpr std::pair<std::string_view, RequestInfo (*)(const std::string&)> kDecoders[] = {
       {"/etcdserverpb.KV/Range", Decoder::Decode<etcdserverpb::RangeRequest>},
@@ -146,12 +155,21 @@ RequestInfo DecodeRequestInfo(std::string_view method, const std::string& reques
       {"/v3electionpb.Election/Resign", Decoder::Decode<v3electionpb::ResignRequest>},
       {"/lockstep.v1.Kv/Execute", Decoder::Decode<v1::ExecuteRequest>},
   };
-  for (const auto& [path, decode] : kDecoders) {
-    if (path == method) {
-      return decode(request);
-    }
-  }
-  return {};
+  const auto* const found =
+      std::ranges::find_if(kDecoders, [path](const auto& each) { return each.first == path; });
+  RequestInfo info = found == std::end(kDecoders) ? RequestInfo() : found->second(request);
+  info.method = TracedMethod(path).name();
+  info.key = info.ranges.empty() ? "" : info.ranges.front().key;
+  return info;
+}
+
+bool IsMethodName(const std::string& name) {
+  const auto packages = {"etcdserverpb.", "v3lockpb.", "v3electionpb.", "lockstep.v1.",
+                         "grpc.health.v1."};
+  return std::ranges::any_of(packages, [&](const char* package) {
+    return google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(package + name) !=
+           nullptr;
+  });
 }
 
 }  // namespace lockstep::sim

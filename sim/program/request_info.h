@@ -19,20 +19,29 @@ struct RequestInfo {
 
   bool Matches(const RequestTrigger& trigger) const;
 
+  bool is_keep_alive() const { return method == "Lease.LeaseKeepAlive"; }
+
+  std::string method;  // such as "KV.Range"
   RequestKind kind = RequestKind::kAny;
+  std::string
+      key;  // the first of `ranges`; Program gives a request for a lease the first key of that lease
   std::vector<kv::KeyRange> ranges;  // all that it reads, writes, compares or watches
   Puts puts;                         // of a transaction, those that follow its success
   std::vector<kv::KeyRange> deletes;
   bool is_conditional = false;  // it has a comparison, or is a watch with a filter
   bool has_session = false;     // the server executes a retry only once
   std::int64_t lease = 0;
+  std::int64_t ttl_seconds = 0;  // of a lease that it grants
   // It takes a lock or campaigns: by those services, or by creating a key with a lease unless the key exists.
   bool locks = false;
   std::int64_t revision = 0;  // at which it reads, or from which it watches
 };
 
-// Returns the default for other methods, and for a malformed request.
-RequestInfo DecodeRequestInfo(std::string_view method, const std::string& request);
+// Sets only `method` for other methods than those of keys, leases and locks, and for a malformed request.
+RequestInfo DecodeRequestInfo(std::string_view path, const std::string& request);
+
+// Whether members have a method with this name, such as "KV.Range".
+bool IsMethodName(const std::string& name);
 
 // Returns the revision in the header of any response of etcd's API.
 Revision RevisionOfResponse(const std::string& response);

@@ -9,7 +9,8 @@
 namespace lockstep::sim {
 namespace {
 
-// Calls for the same range belong together if one follows the other within these times.
+// Calls for the same range belong together if one follows the other within these times. A watch that follows a read only
+// within kResumeTime may also be another client's.
 constexpr Duration kReadThenWatchTime = Milliseconds(100);
 constexpr Duration kWatchThenReadTime = Milliseconds(500);
 constexpr Duration kResumeTime = Seconds(10);
@@ -36,8 +37,9 @@ const ModelStore::Change* WatchHints::FirstChange(const kv::KeyRange& keys, Revi
   return nullptr;
 }
 
-void WatchHints::Sent(std::uint64_t call, const RequestInfo& request) {
+void WatchHints::Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request) {
   if (request.kind == RequestKind::kWatch) {
+    streams_[call].connection = connection;
     streams_[call].creating.emplace_back(request, scheduler_.now());
   } else if (request.kind == RequestKind::kRead && !request.has_session) {
     reads_[call] = {request, store_.revision()};
@@ -72,7 +74,7 @@ void WatchHints::Received(std::uint64_t call, const std::string& response) {
       Range& range = RangeOf(keys);
       range.last_call = call;
       range.is_broken = false;
-      range.continues_until = scheduler_.now() + kReadThenWatchTime;
+      range.last_call_ended = scheduler_.now();
     }
   }
   if (!streams_.contains(call)) {
@@ -96,7 +98,7 @@ void WatchHints::Received(std::uint64_t call, const std::string& response) {
           std::max(range.known, Revision{static_cast<std::uint64_t>(event.kv().mod_revision())});
     }
     if (watch.canceled()) {
-      Closed(call, range, /*is_broken=*/watch.compact_revision() != 0);
+      Closed(call, range, watch.compact_revision() != 0 ? "was canceled by a compaction" : "");
       stream.watches.erase(found);
     }
   }
@@ -110,8 +112,24 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
       store_.revision(),
       request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision - 1)} : current);
   const bool continues =
-      range.watches++ == 0 && range.last_call != 0 && sent <= range.continues_until;
-  if (continues && !range.gap) {
+      range.watches++ == 0 && range.last_call != 0 && sent <= range.last_call_ended + kResumeTime;
+  for (Range* const covered : RangesIn(keys)) {
+    if (!covered->losses.empty() && covered != &range) {
+      covered->losses.pop_front();
+    }
+  }
+  if (!range.losses.empty()) {
+    range.losses.pop_front();
+  }
+  if (request.revision > 0 &&
+      Revision{static_cast<std::uint64_t>(request.revision - 1)} > store_.revision()) {
+    last_future_watch_ = {
+        absl::StrCat("a watch of ", Describe(keys), " asked for revision ", request.revision,
+                     " while the cluster was at revision ", store_.revision().value,
+                     ", and skips all changes in between"),
+        {CallEvidence(call)}};
+  }
+  if (continues && !(range.gap && range.gap_is_certain)) {
     if (const ModelStore::Change* const missed = FirstChange(keys, range.known, before)) {
       range.gap = {
           absl::StrCat("watch gap: a watch of ", Describe(keys), " began at revision ",
@@ -121,6 +139,7 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
                        missed->id.revision.value),
           {CallEvidence(range.last_call), CallEvidence(call),
            RevisionEvidence(missed->id.revision)}};
+      range.gap_is_certain = range.is_broken || sent <= range.last_call_ended + kReadThenWatchTime;
       range.gap_read_by = scheduler_.now() + kWatchThenReadTime;
     }
   }
@@ -128,29 +147,61 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
   return range;
 }
 
-void WatchHints::Closed(std::uint64_t call, Range& range, bool is_broken) const {
-  range.continues_until = scheduler_.now() + kResumeTime;
+void WatchHints::Closed(std::uint64_t call, Range& range, const std::string& cause) {
+  range.last_call_ended = scheduler_.now();
   --range.watches;
-  range.is_broken = is_broken;
-  range.last_call = is_broken ? call : 0;
+  range.is_broken = !cause.empty();
+  range.last_call = range.is_broken ? call : 0;
+  if (range.is_broken) {
+    range.losses.push_back({call, streams_.at(call).connection, range.known, cause});
+  }
 }
 
-void WatchHints::Ended(std::uint64_t call, bool is_broken) {
+void WatchHints::Ended(std::uint64_t call, const net::CallStatus& status) {
   reads_.erase(call);
-  if (const auto stream = streams_.extract(call)) {
-    for (const auto& [id, range] : stream.mapped().watches) {
-      Closed(call, *range, is_broken);
+  if (const auto stream = streams_.find(call); stream != streams_.end()) {
+    for (const auto& [id, range] : stream->second.watches) {
+      Closed(call, *range,
+             status.code == absl::StatusCode::kUnavailable ? "failed with " + Quoted(status.text)
+                                                           : "");
+    }
+    streams_.erase(stream);
+  }
+}
+
+std::optional<Hint> WatchHints::FindLostWatch(const kv::KeyRange& keys, const Range& range) const {
+  // A client that waits for the deletion of a key needs no watch after it.
+  if (range.losses.empty() || (keys.end.empty() && !store_.keys().contains(keys.key))) {
+    return std::nullopt;
+  }
+  const Loss& loss = range.losses.back();
+  Hint hint{absl::StrCat("lost watch: the watch of ", Describe(keys), " by ",
+                         clients_.NameOf(loss.connection), " ", loss.cause,
+                         ", and was never created again"),
+            {CallEvidence(loss.call)}};
+  if (const ModelStore::Change* const missed = FirstChange(keys, loss.known, store_.revision())) {
+    absl::StrAppend(&hint.text, "; it missed the change of ", Quoted(missed->key), " at revision ",
+                    missed->id.revision.value);
+    hint.evidence.push_back(RevisionEvidence(missed->id.revision));
+  }
+  return hint;
+}
+
+void WatchHints::AddTo(Findings* findings) const {
+  for (const std::optional<Hint>& note : {last_stale_read_, last_future_watch_}) {
+    if (note.has_value()) {
+      findings->notes.push_back(*note);
     }
   }
-}
-
-void WatchHints::AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const {
-  if (last_stale_read_.has_value()) {
-    notes->push_back(*last_stale_read_);
-  }
+  const auto add = [](const std::optional<Hint>& hint, std::vector<Hint>* to) {
+    if (hint.has_value() && to->size() < kHintsMax / 2) {
+      to->push_back(*hint);
+    }
+  };
   for (const auto& [keys, range] : ranges_) {
-    if (range.gap.has_value() && hints->size() < kHintsMax / 2) {
-      hints->push_back(*range.gap);
+    add(range.gap, range.gap_is_certain ? &findings->hints : &findings->hints_after_failure);
+    if (findings->hints_after_failure.size() < kHintsMax / 2) {
+      add(FindLostWatch({keys.first, keys.second}, range), &findings->hints_after_failure);
     }
   }
 }

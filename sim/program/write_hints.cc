@@ -7,6 +7,7 @@
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "sim/program/hints.h"
+#include "sim/program/key_pattern.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/user/user.h"
@@ -52,33 +53,29 @@ Revision DeletionOf(const ModelStore& store, const std::string& key, Revision si
 
 }  // namespace
 
-void WriteHints::Sent(std::uint64_t call, std::uint64_t connection, std::string_view method,
-                      const RequestInfo& request) {
-  ++requests_[connection];
-  Link(connection, request.lease);
-  if (method.ends_with("/LeaseRevoke")) {
+void WriteHints::Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request) {
+  if (request.method == "Lease.LeaseRevoke") {
     revoked_.emplace(request.lease, store_.revision());
-  } else if (request.kind == RequestKind::kWrite || method.ends_with("/LeaseGrant")) {
+  } else if (request.kind == RequestKind::kWrite || request.method == "Lease.LeaseGrant") {
     writes_[call] = {connection, request, scheduler_.now(), store_.revision()};
   }
 }
 
-void WriteHints::Received(std::uint64_t call, std::uint64_t connection, std::string_view method,
-                          const std::string& response) {
+void WriteHints::Received(std::uint64_t call, const std::string& response) {
   const auto found = writes_.find(call);
   if (found == writes_.end() || found->second.request.has_session) {
     return;
   }
   Write& write = found->second;
-  if (method.ends_with("/LeaseGrant")) {
-    return Link(connection, ParseAs<etcdserverpb::LeaseGrantResponse>(response).id());
+  const std::string& method = write.request.method;
+  if (method == "Lease.LeaseGrant") {
+    return;
   }
-  if (method.ends_with("/Lock")) {
+  if (method == "Lock.Lock") {
     write.request.puts = {{ParseAs<v3lockpb::LockResponse>(response).key(), ""}};
-  } else if (method.ends_with("/Campaign")) {
+  } else if (method == "Election.Campaign") {
     write.request.puts = {{ParseAs<v3electionpb::CampaignResponse>(response).leader().key(), ""}};
-  } else if (method.ends_with("/Txn") &&
-             !ParseAs<etcdserverpb::TxnResponse>(response).succeeded()) {
+  } else if (method == "KV.Txn" && !ParseAs<etcdserverpb::TxnResponse>(response).succeeded()) {
     return;
   }
   write.revision = RevisionOfResponse(response);
@@ -92,34 +89,6 @@ void WriteHints::Ended(std::uint64_t call, history::Outcome outcome) {
     found->second.ended = scheduler_.now();
     found->second.is_unknown = outcome == history::Outcome::kUnknown;
   }
-}
-
-// ---- Clients
-
-void WriteHints::Link(std::uint64_t connection, std::int64_t lease) {
-  if (lease == 0) {
-    return;
-  }
-  const std::uint64_t first = Representative(lease_users_.emplace(lease, connection).first->second);
-  if (const std::uint64_t own = Representative(connection); own != first) {
-    parents_[std::max(own, first)] = std::min(own, first);
-  }
-}
-
-std::uint64_t WriteHints::Representative(std::uint64_t connection) const {
-  while (parents_.contains(connection)) {
-    connection = parents_.at(connection);
-  }
-  return connection;
-}
-
-std::uint64_t WriteHints::ClientOf(const Write& write) const {
-  return requests_.at(write.connection) == 1 ? 0 : Representative(write.connection);
-}
-
-bool WriteHints::UsesLease(std::uint64_t connection, LeaseId lease) const {
-  const auto user = lease_users_.find(static_cast<std::int64_t>(lease.value));
-  return user != lease_users_.end() && Representative(user->second) == Representative(connection);
 }
 
 // ---- Writes that took effect twice
@@ -263,6 +232,21 @@ std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
   return hint;
 }
 
+bool WriteHints::WasTakenOver(const Write& lock) const {
+  const std::string pattern = PatternOfKey(lock.request.puts.front().first);
+  const Revision lost = ExpiryOf(lock);
+  return std::ranges::any_of(writes_, [&](const auto& each) {
+    const Write& other = each.second;
+    if (!other.request.locks || other.revision == Revision() ||
+        other.request.lease == lock.request.lease ||
+        (ClientOf(other) != 0 && ClientOf(other) == ClientOf(lock))) {
+      return false;
+    }
+    const std::string& key = other.request.puts.front().first;
+    return PatternOfKey(key) == pattern && (other.revision > lost || store_.Find(key, lost));
+  });
+}
+
 void WriteHints::AddNotesTo(const std::set<Revision>& claimed, std::vector<Hint>* notes) const {
   std::set<Revision> deleted;  // by the program
   bool has_unknown = false;
@@ -291,15 +275,16 @@ void WriteHints::AddNotesTo(const std::set<Revision>& claimed, std::vector<Hint>
   }
 }
 
-void WriteHints::AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const {
+void WriteHints::AddTo(Findings* findings) const {
   std::set<Revision> claimed;  // by writes whose success the program has seen
   for (const auto& [call, write] : writes_) {
     if (!write.request.puts.empty() && !write.request.locks) {
       claimed.insert(write.revision);
     }
   }
-  AddNotesTo(claimed, notes);
-  for (auto each = writes_.begin(); each != writes_.end() && hints->size() < kHintsMax; ++each) {
+  AddNotesTo(claimed, &findings->notes);
+  for (auto each = writes_.begin(); each != writes_.end() && findings->hints.size() < kHintsMax;
+       ++each) {
     const Write& write = each->second;
     std::optional<Hint> hint;
     if (write.request.locks && write.revision != Revision()) {
@@ -307,9 +292,16 @@ void WriteHints::AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const
     } else if (write.is_unknown && write.request.lease == 0 && !write.request.has_session) {
       hint = FindRepeat(each, claimed);
     }
+    if (!hint.has_value()) {
+      continue;
+    }
+    // A lock that nobody else has wanted has protected nothing.
+    std::vector<Hint>& hints = write.request.locks && !WasTakenOver(write)
+                                   ? findings->hints_after_failure
+                                   : findings->hints;
     // Several attempts of one write may have an unknown outcome.
-    if (hint.has_value() && std::ranges::count(*hints, hint->text, &Hint::text) == 0) {
-      hints->push_back(*std::move(hint));
+    if (std::ranges::count(hints, hint->text, &Hint::text) == 0) {
+      hints.push_back(*std::move(hint));
     }
   }
 }

@@ -49,6 +49,7 @@ std::vector<int> NumbersIn(const char* directory) {
 int TerminateDescendants(pid_t command) {
   const std::vector<server::ProcessEntry> all = server::Descendants();
   server::SignalProcesses(all, SIGTERM);
+  server::SignalProcesses(all, SIGCONT);  // a fault may have paused them
   return static_cast<int>(std::ranges::count_if(all, [command](const server::ProcessEntry& each) {
     return !each.zombie && each.id != command;
   }));
@@ -75,8 +76,7 @@ int SpawnCommand(std::vector<std::string> command, pid_t* process) {
 }
 
 // Returns an errno. `output` is the descriptor that captures the command's output, or -1.
-int PrepareSupervisor(const std::map<std::string, std::string>& environment, int socket,
-                      int output) {
+int PrepareSupervisor(const Environment& environment, int socket, int output) {
   // The command stays in our process group, so that it can use the terminal. The group's signals must not end this.
   sigset_t all;
   sigfillset(&all);
@@ -96,7 +96,7 @@ int PrepareSupervisor(const std::map<std::string, std::string>& environment, int
     }
   }
   for (const auto& [name, value] : environment) {
-    if (setenv(name.c_str(), value.c_str(), 1) != 0) {
+    if ((value ? setenv(name.c_str(), value->c_str(), 1) : unsetenv(name.c_str())) != 0) {
       return errno;
     }
   }
@@ -139,8 +139,8 @@ Child::Exit Supervise(const std::vector<std::string>& command, int socket, int s
 
 }  // namespace
 
-Child::Child(const std::vector<std::string>& command,
-             const std::map<std::string, std::string>& environment, bool captures) {
+Child::Child(const std::vector<std::string>& command, const Environment& environment,
+             bool captures) {
   int sockets[2];
   int output[2];
   CheckSystemCall(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) == 0, "socketpair");

@@ -13,6 +13,9 @@
 
 namespace lockstep::sim {
 
+// Changes of the environment. A variable without a value is removed.
+using Environment = std::map<std::string, std::optional<std::string>>;
+
 class Child {
  public:
   struct Exit {
@@ -24,8 +27,7 @@ class Child {
 
   // Forks the supervisor. With `captures`, the command reads nothing, and writes to output(). Throws std::system_error.
   // REQUIRES: this process has one thread.
-  Child(const std::vector<std::string>& command,
-        const std::map<std::string, std::string>& environment, bool captures);
+  Child(const std::vector<std::string>& command, const Environment& environment, bool captures);
   // Calls Stop(), and waits for the supervisor.
   ~Child();
   Child(const Child&) = delete;

@@ -1,226 +1,154 @@
-// `lockstep-sim hunt -- COMMAND`. Unlike a plan, a command may fail only sometimes: each failure is saved when it
-// happens, and shrinking tries a set of faults several times before it gives up on it.
+// `lockstep-sim hunt -- COMMAND`. The first seeds try each kind of fault at each call of a healthy run, and the later ones
+// are random. Each failure is saved when it happens, since it may not repeat.
 
 #include <algorithm>
-#include <exception>
 #include <filesystem>
-#include <set>
+#include <stdexcept>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "server/shell/os/read_file.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/hunt_report.h"
-#include "sim/hunt/stopwatch.h"
-#include "sim/program/program.h"
+#include "sim/shell/command_runner.h"
+#include "sim/shell/fault_shrinker.h"
+#include "sim/shell/front.h"
 #include "sim/shell/serve.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
-constexpr int kRepeatsToRate = 3;  // runs that estimate how often a set of faults fails
-constexpr int kAttemptsMax = 12;   // of a set that rarely fails
-constexpr Duration kFirstRunTimeout = Seconds(600);
-
-bool HasHint(const Failure& failure) { return failure.text.find("\nhint: ") != std::string::npos; }
-
-// Finds fewer faults with which the command fails for the same cause, and still gets a hint if it had one.
-class FaultShrinker {
- public:
-  FaultShrinker(Plan plan, const Failure& failure, const LiveOptions& live, Duration time)
-      : plan_(std::move(plan)), cause_(CauseOf(failure)), live_(live), time_(time) {}
-
-  void Shrink() {
-    while (!best_ && runs_ < kAttemptsMax && HasTime()) {
-      Rate();
-    }
-    if (!best_) {
-      return;
-    }
-    Try({});
-    // One kind is usually to blame, and the last fault is the likeliest.
-    std::set<FaultKind> tried;
-    const std::vector<Fault> all = plan_.faults;
-    for (auto last = all.rbegin(); last != all.rend(); ++last) {
-      std::vector<Fault> same = all;
-      std::erase_if(same, [&](const Fault& fault) { return fault.kind != last->kind; });
-      if (tried.insert(last->kind).second && Try(same)) {
-        break;
-      }
-    }
-    for (std::ptrdiff_t count = std::ssize(plan_.faults); count > 1;) {
-      count = (count + 1) / 2;
-      for (std::ptrdiff_t first = 0;
-           first < std::ssize(plan_.faults) && count < std::ssize(plan_.faults);) {
-        std::vector<Fault> fewer = plan_.faults;
-        fewer.erase(fewer.begin() + first,
-                    fewer.begin() + std::min(first + count, std::ssize(fewer)));
-        first += Try(fewer) ? 0 : count;
-      }
-    }
-    Rate();
-  }
-
-  // The last run that failed, if any did.
-  const std::optional<LiveResult>& best() const { return best_; }
-  const std::vector<Fault>& faults() const { return plan_.faults; }
-  std::string DescribeRate() const {
-    return absl::StrCat("failed in ", failures_, " of ",
-                        Counted(static_cast<std::uint64_t>(runs_), "run"),
-                        HasTime() ? "" : "; stopped early, see --shrink-time");
-  }
-
- private:
-  bool HasTime() const { return !Interrupted() && watch_.Elapsed() < time_; }
-
-  // If the command fails, keeps those of `faults` that began.
-  bool Fails(const std::vector<Fault>& faults) {
-    Plan plan = plan_;
-    plan.faults = faults;
-    LiveResult result = RunLive(plan, live_);
-    if (!result.run.failure || CauseOf(*result.run.failure) != cause_ || Interrupted() ||
-        (best_ && HasHint(*best_->run.failure) && !HasHint(*result.run.failure))) {
-      return false;
-    }
-    plan_.faults = result.faults;  // these include any that the command injects itself
-    std::erase_if(plan_.faults,
-                  [&](const Fault& fault) { return std::ranges::count(plan.faults, fault) == 0; });
-    best_ = std::move(result);
-    return true;
-  }
-
-  void Rate() {
-    for (int i = 0; i < kRepeatsToRate && HasTime(); ++i, ++runs_) {
-      failures_ += Fails(plan_.faults) ? 1 : 0;
-    }
-  }
-
-  bool Try(const std::vector<Fault>& faults) {
-    attempts_ =
-        std::max(attempts_, std::min(kAttemptsMax, failures_ == runs_ ? 2 : 3 * runs_ / failures_));
-    for (int attempt = 1; attempt <= attempts_ && faults.size() < plan_.faults.size() && HasTime();
-         ++attempt) {
-      if (Fails(faults)) {
-        runs_ = attempt;
-        failures_ = 1;
-        return true;
-      }
-    }
-    return false;
-  }
-
-  Plan plan_;
-  const std::string cause_;
-  const LiveOptions& live_;
-  const Duration time_;
-  const Stopwatch watch_;
-  std::optional<LiveResult> best_;
-  int attempts_ = 0;
-  int runs_ = 0;  // with the current faults
-  int failures_ = 0;
-};
+std::string DescribeRate(const ShrunkFaults& shrunk) {
+  return absl::StrCat("failed in ", shrunk.failures, " of ",
+                      Counted(static_cast<std::uint64_t>(shrunk.runs), "run"),
+                      shrunk.is_complete ? "" : "; stopped early, see --shrink-time");
+}
 
 class CommandSubject final : public ExternalSubject {
  public:
-  CommandSubject(const ServeCommand& command, const LiveOptions& live, const HuntOptions& hunt,
-                 const std::string& program)
-      : command_(command), live_(live), hunt_(hunt), program_(program) {}
-
-  Plan PlanOfSeed(std::uint64_t seed) const {
-    ServeCommand command = command_;
-    command.seed = seed;
-    return PlanOf(command);
-  }
+  CommandSubject(const ServeCommand& command, const CommandRunner& runner, ProgramProfile profile,
+                 const HuntOptions& hunt, const std::string& program)
+      : command_(command),
+        runner_(runner),
+        profile_(std::move(profile)),
+        hunt_(hunt),
+        program_(program) {}
 
   RunResult Run(std::uint64_t seed) const override {
-    try {
-      LiveResult result = RunLive(PlanOfSeed(seed), live_);
-      if (result.run.failure.has_value()) {
-        try {
-          if (hunt_.folder.has_value()) {
-            Save(result, SeedDirectory(seed));
-          }
-        } catch (const std::runtime_error& error) {
-          result.run.failure->text += std::string("\nnot saved: ") + error.what();
-        }
-        return result.run;
-      }
+    LiveResult result = runner_.RunInWorker(FaultsOf(seed));
+    if (!result.run.failure.has_value()) {
       for (const std::string& line : result.log) {
         if (!line.starts_with("fault: ")) {
           absl::FPrintF(stderr, "%s", absl::StrCat("seed ", seed, ": ", line, "\n"));
         }
       }
-      return result.run;
-    } catch (const std::exception& exception) {
-      return {.failure = Failure{kCrash, exception.what()}};
+    } else if (hunt_.folder.has_value() && result.run.failure->property != kCrash) {
+      try {
+        Save(result, SeedDirectory(seed));
+      } catch (const std::runtime_error& error) {
+        result.run.failure->text += std::string("\nnot saved: ") + error.what();
+      }
     }
+    return result.run;
   }
 
   std::string ToRepeat(std::uint64_t seed) const override {
-    return CommandLine(
-        absl::StrCat(" --seed ", seed, command_.kinds.empty() ? "" : " --faults ",
-                     absl::StrJoin(command_.kinds, ","),
-                     command_.prefix.empty() ? "" : " --prefix " + ShellQuoted(command_.prefix)),
-        command_.faults);
+    return CommandLine(FaultsOf(seed), command_.timeout.has_value());
+  }
+
+  std::string Identity() const override {
+    return absl::StrCat(
+        absl::StrJoin(generation_.kinds, ",",
+                      [](std::string* to, FaultKind kind) { *to += RowOf(kind).name; }),
+        " ", generation_.outage_max.ns, " ", ShellQuoted(command_.prefix), " ",
+        CommandLine(given_, command_.timeout.has_value()));
+  }
+
+  std::vector<CallCoverage> Coverage(const HuntRecord& record) const override {
+    std::vector<CallCoverage> calls;
+    for (const CallSite& site : profile_.sites) {
+      CallCoverage call{.call = DescribeRequests(site.trigger)};
+      for (std::uint64_t seed = 1; seed <= singles_.size(); ++seed) {
+        const Fault& fault = singles_[seed - 1];
+        const bool is_done = seed >= record.first_seed && seed < record.next_seed &&
+                             !record.under_way.contains(seed);
+        if (DescribeRequests(fault.request.value()) == call.call) {
+          (!is_done                               ? call.untried
+           : record.without_faults.contains(seed) ? call.not_triggered
+                                                  : call.tried)
+              .emplace_back(RowOf(fault.kind).name);
+        }
+      }
+      if (!singles_.empty()) {
+        calls.push_back(std::move(call));
+      }
+    }
+    return calls;
   }
 
   std::string Investigate(std::uint64_t seed, const Failure& failure,
                           const std::string& directory) const override {
-    FaultShrinker shrinker(PlanOfSeed(seed), failure, live_, hunt_.shrink_time);
-    // A crash of the simulator would end this process.
     const bool shrinks =
         hunt_.shrink && !Interrupted() && failure.property != kCrash && failure.property != kHang;
+    ShrunkFaults shrunk;
     if (shrinks) {
       absl::FPrintF(stderr, "shrinking seed %d\n", seed);
-      shrinker.Shrink();
+      shrunk = ShrinkFaults(runner_, FaultsOf(seed), failure, hunt_.shrink_time);
     }
-    if (!shrinker.best().has_value()) {
+    if (!shrunk.failed_run.has_value()) {
       if (!directory.empty() && std::filesystem::exists(SeedDirectory(seed))) {
         std::filesystem::copy(SeedDirectory(seed), directory,
                               std::filesystem::copy_options::recursive |
                                   std::filesystem::copy_options::overwrite_existing);
       }
-      return shrinks ? "  not shrunk: when repeated, it " + shrinker.DescribeRate() + "\n" : "";
+      return shrinks ? "  not shrunk: when repeated, it " + DescribeRate(shrunk) + "\n" : "";
     }
     if (!directory.empty()) {
-      Save(*shrinker.best(), directory);
-    }
-    std::vector<std::string> faults;
-    for (const Fault& fault : shrinker.faults()) {
-      faults.push_back(Describe(fault));
+      Save(*shrunk.failed_run, directory);
     }
     return absl::StrCat(
-        "  shrunk to ", Counted(faults.size(), "fault"), ", and ", shrinker.DescribeRate(),
+        "  shrunk to ", Counted(shrunk.faults.size(), "fault"), ", and ", DescribeRate(shrunk),
         ":\n    ",
-        CommandLine(
-            !command_.timeout && shrinker.best()->exit_code == kExitTimedOut ? TimeoutFlag() : "",
-            faults),
-        "\n    ", absl::StrReplaceAll(shrinker.best()->run.failure->text, {{"\n", "\n    "}}),
+        CommandLine(shrunk.faults,
+                    command_.timeout || shrunk.failed_run->exit_code == kExitTimedOut),
+        "\n    ", absl::StrReplaceAll(shrunk.failed_run->run.failure->text, {{"\n", "\n    "}}),
         "\n");
   }
 
  private:
+  std::vector<Fault> FaultsOf(std::uint64_t seed) const {
+    std::vector<Fault> faults = seed >= 1 && seed <= singles_.size()
+                                    ? std::vector{singles_[seed - 1]}
+                                    : DrawProgramFaults(seed, profile_, generation_);
+    faults.insert(faults.end(), given_.begin(), given_.end());
+    return faults;
+  }
+
   std::string SeedDirectory(std::uint64_t seed) const {
     return absl::StrCat(*hunt_.folder, "/seed-", seed);
   }
 
-  std::string TimeoutFlag() const {
-    return absl::StrCat(" --timeout ", live_.timeout->ns / 1'000'000, "ms");
-  }
-
-  std::string CommandLine(const std::string& flags, const std::vector<std::string>& faults) const {
-    std::string line = program_ + " serve" + flags;
-    for (const std::string& fault : faults) {
-      line += " --fault " + ShellQuoted(fault);
+  std::string CommandLine(const std::vector<Fault>& faults, bool has_timeout) const {
+    std::string line = program_ + " serve";
+    for (const Fault& fault : faults) {
+      line += " --fault " + ShellQuoted(Describe(fault));
     }
-    absl::StrAppend(
-        &line,
-        command_.nodes == ServeCommand().nodes ? "" : absl::StrCat(" --nodes ", command_.nodes),
-        command_.timeout ? TimeoutFlag() : "",
-        command_.fails_on_hints ? " --fail-on-hints --" : " --");
+    const auto add = [&line](bool is_needed, const auto&... words) {
+      if (is_needed) {
+        absl::StrAppend(&line, " ", words...);
+      }
+    };
+    add(command_.nodes != ServeCommand().nodes, "--nodes ", command_.nodes);
+    add(command_.first_port != 0, "--port ", command_.first_port);
+    add(command_.endpoints != ServeCommand().endpoints, "--endpoints ", command_.endpoints);
+    add(command_.uses_stand_in, "--stand-in");
+    add(has_timeout, "--timeout ", runner_.timeout().ns / 1'000'000, "ms");
+    add(command_.fails_on_hints, "--fail-on-hints");
+    line += " --";
     for (const std::string& word : command_.command) {
       line += " " + ShellQuoted(word);
     }
@@ -236,26 +164,29 @@ class CommandSubject final : public ExternalSubject {
   }
 
   const ServeCommand& command_;
-  const LiveOptions& live_;
+  const CommandRunner& runner_;
+  const ProgramProfile profile_;
   const HuntOptions& hunt_;
   const std::string& program_;
+  const ProgramPlanOptions generation_ = PlanOptionsOf(command_);
+  const std::vector<Fault> singles_ = SingleFaults(profile_, generation_);
+  const std::vector<Fault> given_ = GivenPlan(command_).faults;
 };
 
-// Checks that a hunt can tell anything about the command, and returns the time of one run.
-Duration RunWithoutFaults(Plan plan, const LiveOptions& live) {
-  plan.faults.clear();
-  plan.recording.fails_on_hints = false;
-  const Stopwatch watch;
-  const LiveResult result = RunLive(plan, live);
-  if (result.run.failure.has_value()) {
-    throw UsageError("even without faults, " + result.run.failure->text);
+// A resumed hunt keeps its first profile, so that its seeds keep their faults.
+ProgramProfile KeptProfile(const ProgramProfile& measured, const std::string& directory) {
+  const std::string path = directory + "/calls.json";
+  if (!std::filesystem::exists(directory + "/hunt.json") || !std::filesystem::exists(path)) {
+    std::filesystem::create_directories(directory);
+    ReplaceFile(path, WriteProfile(measured) + "\n");
   }
-  if (result.calls == 0) {
-    throw UsageError(
-        "the command made no call: it must use the endpoints in ETCDCTL_ENDPOINTS, and no cached "
-        "result (go test -count=1)");
+  const absl::StatusOr<std::string> text = server::ReadFile(path);
+  ThrowIfError(text.status());
+  try {
+    return ReadProfile(*text);
+  } catch (const std::runtime_error& error) {
+    throw std::runtime_error(path + ": " + error.what());
   }
-  return watch.Elapsed();
 }
 
 }  // namespace
@@ -264,20 +195,22 @@ int HuntCommand(const ServeCommand& command, HuntOptions options, const std::str
   if (options.double_check || options.require_probes || options.budget == Budget::kBeyond) {
     throw UsageError("--double-check, --require-probes and --beyond do not apply to a command");
   }
-  LiveOptions live{.command = command.command,
-                   .timeout = command.timeout.value_or(kFirstRunTimeout),
-                   .records = options.folder.has_value(),
-                   .captures = true};
-  const CommandSubject subject(command, live, options, program);
+  CatchInterrupts();
   try {
-    const Duration healthy = RunWithoutFaults(subject.PlanOfSeed(options.first_seed), live);
-    live.timeout = command.timeout.value_or(Seconds(60 + 10 * healthy.ns / Seconds(1).ns));
+    CommandRunner runner(command, &options);
+    const ProgramProfile profile = runner.RunHealthy();
+    if (Interrupted()) {
+      return kExitInterrupted;
+    }
+    const CommandSubject subject(command, runner,
+                                 options.folder ? KeptProfile(profile, *options.folder) : profile,
+                                 options, program);
+    options.seed_time_max = options.seed_time_max + runner.timeout() * 2;
+    options.external = &subject;
+    return Hunt(options, program);
   } catch (const std::runtime_error& error) {
     throw UsageError(error.what());
   }
-  options.seed_time_max = options.seed_time_max + *live.timeout * 2;
-  options.external = &subject;
-  return Hunt(options, program);
 }
 
 }  // namespace lockstep::sim

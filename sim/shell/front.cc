@@ -74,9 +74,11 @@ class Front::Stream final : public server::rpc::Exchange {
   const std::uint64_t call_;
 };
 
-Front::Front(std::unique_ptr<server::Listener> listener, const server::rpc::Methods& methods,
-             Options options)
-    : options_(std::move(options)), listener_(std::move(listener)) {
+Front::Front(std::vector<std::unique_ptr<server::Listener>> listeners,
+             const server::rpc::Methods& methods, Options options)
+    : options_(std::move(options)),
+      wire_([this](int connection) { port_->Serve(connection); }, options_.last_connection),
+      listeners_(std::move(listeners)) {
   server::rpc::PortOptions port;
   std::set<std::string> services;
   for (const auto& [path, method] : methods) {
@@ -108,16 +110,20 @@ Front::Front(std::unique_ptr<server::Listener> listener, const server::rpc::Meth
   ThrowIfError(http.status());
   http_ = *std::move(http);
   port_ = std::make_unique<server::rpc::Port>(std::move(port));
-  const absl::Status status =
-      listener_->Start(kReservedDescriptors, [this](int connection) { port_->Serve(connection); });
-  if (!status.ok()) {
-    port_->Stop({});  // its thread uses the gateway, which is destroyed first
-    ThrowIfError(status);
+  for (const std::unique_ptr<server::Listener>& listener : listeners_) {
+    const absl::Status status =
+        listener->Start(kReservedDescriptors, [this](int connection) { wire_.Accept(connection); });
+    if (!status.ok()) {
+      ReleasePorts();
+      port_->Stop({});  // its thread uses the gateway, which is destroyed first
+      ThrowIfError(status);
+    }
   }
 }
 
 Front::~Front() {
-  listener_.reset();
+  ReleasePorts();
+  wire_.Close();  // first, since a process that crashes sends no GOAWAY
   port_->Stop({});
   http_.reset();
   for (auto& [number, call] : calls_) {
@@ -173,10 +179,11 @@ server::rpc::Method Front::Forwarded(const std::string& path,
 }
 
 ProgramInput Front::NewCall(const std::string& path, const std::string& peer,
-                            const server::rpc::CallMetadata& metadata) const {
-  ProgramInput input{.call = options_.next_call(), .node = options_.node, .method = path};
-  if (std::uint64_t port = 0; absl::SimpleAtoi(peer.substr(peer.rfind(':') + 1), &port)) {
-    input.connection = options_.node.value * 100'000 + port;
+                            const server::rpc::CallMetadata& metadata) {
+  ProgramInput input{.call = ++*options_.last_call, .node = options_.node, .method = path};
+  // The port numbers the peers of Unix sockets in the order in which it got them.
+  if (std::uint64_t nth = 0; absl::SimpleAtoi(peer.substr(peer.rfind(':') + 1), &nth)) {
+    input.connection = wire_.ConnectionAt(nth);
   }
   if (metadata.requires_leader) {
     input.headers.emplace_back("hasleader", "true");

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SIM_SHELL_FRONT_H_
 #define LOCKSTEP_SIM_SHELL_FRONT_H_
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -18,6 +19,7 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/rpc/port.h"
 #include "sim/program/program.h"
+#include "sim/shell/wire.h"
 
 namespace lockstep::sim {
 
@@ -33,22 +35,26 @@ class Front {
   // The functions are called on other threads.
   struct Options {
     NodeId node;
-    std::function<std::uint64_t()> next_call;  // returns a unique number
+    std::atomic<std::uint64_t>* last_call;  // both are shared by all members
+    std::atomic<std::uint64_t>* last_connection;
     std::function<void(ProgramInput)> submit;
     // Returns the state of the member, without a status if it does not respond.
     std::function<server::NodeSample()> sample;
   };
 
   // Listens, and serves the paths of the member's `methods`. Throws std::runtime_error if that fails.
-  Front(std::unique_ptr<server::Listener> listener, const server::rpc::Methods& methods,
-        Options options);
+  Front(std::vector<std::unique_ptr<server::Listener>> listeners,
+        const server::rpc::Methods& methods, Options options);
   // Closes all connections, as the exit of a process would.
   ~Front();
   Front(const Front&) = delete;
   Front& operator=(const Front&) = delete;
 
   // Stops listening, so that the port can be bound again before the slower destructor runs.
-  void ReleasePort() { listener_.reset(); }
+  void ReleasePorts() { listeners_.clear(); }
+  // Sends GOAWAY, and waits up to `grace` for the clients to acknowledge it.
+  void Drain(Duration grace) { port_->Drain(grace); }
+  Wire& wire() { return wire_; }
   server::Metrics& metrics() { return metrics_; }
   void Send(std::vector<ProgramOutput> outputs);
   // Cancels the unary calls whose clients have left. Call it regularly.
@@ -60,18 +66,19 @@ class Front {
   server::HttpApi WithCancellation(server::HttpApi api);
   server::rpc::Method Forwarded(const std::string& path, const server::rpc::Method& simulated);
   ProgramInput NewCall(const std::string& path, const std::string& peer,
-                       const server::rpc::CallMetadata& metadata) const;
+                       const server::rpc::CallMetadata& metadata);
   void Respond(const ProgramOutput& output);
 
   const Options options_;
   server::Metrics metrics_;
+  Wire wire_;
   // Both belong to the port's thread, and are keyed by ProgramInput::call.
   std::map<std::uint64_t, std::unique_ptr<server::rpc::Call>> calls_;
   std::map<std::uint64_t, server::rpc::Client*> streams_;
   std::unique_ptr<server::rpc::Port> port_;
   std::unique_ptr<server::etcd::Gateway> gateway_;
   std::unique_ptr<server::HttpServer> http_;
-  std::unique_ptr<server::Listener> listener_;
+  std::vector<std::unique_ptr<server::Listener>> listeners_;
 };
 
 }  // namespace lockstep::sim

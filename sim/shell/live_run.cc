@@ -5,13 +5,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
 #include <cerrno>
 #include <chrono>
 #include <csignal>
 #include <cstring>
-#include <future>
-#include <map>
 #include <memory>
 #include <system_error>
 #include <utility>
@@ -19,19 +16,15 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_replace.h"
-#include "absl/strings/str_split.h"
+#include "absl/strings/str_join.h"
 #include "core/base/parsing.h"
-#include "server/node/native/cluster_service.h"
 #include "server/shell/os/mailbox.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/stopwatch.h"
-#include "sim/machine/node_services.h"
-#include "sim/machine/rpc_port.h"
 #include "sim/plan/format/text.h"
-#include "sim/shell/child.h"
 #include "sim/shell/control.h"
-#include "sim/shell/front.h"
+#include "sim/shell/member_ports.h"
+#include "sim/shell/test_output.h"
 #include "sim/trace/describe.h"
 #include "sim/world/world.h"
 
@@ -41,104 +34,122 @@ namespace {
 // Events are handled this early, because to sleep takes longer than a simulated round trip.
 constexpr Duration kLookAhead = Microseconds(500);
 constexpr Duration kPollInterval = Milliseconds(10);
+constexpr Duration kIdleInputInterval = Seconds(1);
 constexpr Duration kAdvanceMax = Seconds(24 * 3600);
 // Ctrl-C at a terminal also reaches the command, which gets this long to clean up.
 constexpr Duration kInterruptGrace = Seconds(5);
 
-std::unique_ptr<server::Listener> BindLoopback(std::uint64_t port) {
-  auto listener = server::Listener::Bind({"127.0.0.1", static_cast<std::uint16_t>(port)});
-  ThrowIfError(listener.status());
-  return *std::move(listener);
+server::Address LoopbackAddress(const LiveOptions& options, std::size_t index) {
+  return {"127.0.0.1",
+          static_cast<std::uint16_t>(options.first_port == 0 ? 0 : options.first_port + index)};
+}
+
+std::vector<std::vector<server::Address>> MemberAddresses(const Plan& plan,
+                                                          const LiveOptions& options) {
+  std::vector<std::vector<server::Address>> addresses;
+  for (std::size_t i = 0; i < plan.clocks.size(); ++i) {
+    addresses.push_back(options.addresses.empty() ? std::vector{LoopbackAddress(options, i)}
+                                                  : options.addresses);
+  }
+  return addresses;
+}
+
+Environment VariablesOf(const std::vector<server::Address>& members, const server::Address& control,
+                        EndpointForm form) {
+  const auto join = [&](const char* scheme) {
+    return absl::StrJoin(members, ",", [scheme](std::string* to, const server::Address& member) {
+      absl::StrAppend(to, scheme, member.ToString());
+    });
+  };
+  return {{"ETCDCTL_ENDPOINTS",
+           form == EndpointForm::kNone
+               ? std::nullopt
+               : std::optional(join(form == EndpointForm::kUrls ? "http://" : ""))},
+          {"LOCKSTEP_ENDPOINTS", join("")},
+          {"LOCKSTEP_SIM_URL", "http://" + control.ToString()}};
+}
+
+Plan WithoutStaleInputs(Plan plan, const LiveOptions& options) {
+  if (options.addresses.empty()) {
+    plan.recording = {.fails_on_hints = plan.recording.fails_on_hints};
+  }
+  return plan;
+}
+
+std::uint64_t LastNumberIn(const Recording& recording) {
+  std::uint64_t last = 0;
+  for (const ProgramInput& input : recording.inputs) {
+    last = std::max({last, input.call, input.connection});
+  }
+  return last;
 }
 
 SimTime CeilToMicroseconds(SimTime time) {
   return SimTime{} + Microseconds((time.ns + 999) / 1000);
 }
 
-// Returns `text` and, unless it is empty, the end of the command's output.
-std::string WithOutput(std::string text, const std::string& output) {
-  constexpr std::ptrdiff_t kOutputLinesShown = 12;
-  const std::vector<std::string> lines = absl::StrSplit(output, '\n', absl::SkipWhitespace());
-  for (auto line = lines.end() - std::min(std::ssize(lines), kOutputLinesShown);
-       !text.empty() && line != lines.end(); ++line) {
-    absl::StrAppend(&text, "\n| ",
-                    Printable(absl::StrReplaceAll(line->substr(0, 300), {{"\t", "    "}})));
-  }
-  return text;
-}
-
 // The thread that calls Run() owns the world. The ports' threads reach it only through `tasks_`.
 class LiveRun {
  public:
   LiveRun(const Plan& plan, const LiveOptions& options)
-      : options_(options), members_(plan.clocks.size()) {
-    result_.recorded = plan;
-    Recording& recording =
-        result_.recorded.recording = {.fails_on_hints = plan.recording.fails_on_hints};
-    const auto bind_next = [&] {
-      return BindLoopback(options.first_port == 0 ? 0
-                                                  : options.first_port + recording.ports.size());
-    };
-    std::string endpoints;
-    for (Member& member : members_) {
-      member.listener = bind_next();
-      recording.ports.push_back(member.listener->address().port);
-      absl::StrAppend(&endpoints, endpoints.empty() ? "" : ",",
-                      member.listener->address().ToString());
+      : options_(options),
+        result_{.recorded = WithoutStaleInputs(plan, options)},
+        ports_(MemberAddresses(plan, options), LastNumberIn(result_.recorded.recording),
+               {.post = [this](std::function<void()> task) { tasks_.Put(std::move(task)); },
+                .handle = [this](ProgramInput input) { Handle(std::move(input)); }}) {
+    if (inputs().empty()) {
+      for (const server::Address& address : ports_.addresses()) {
+        result_.recorded.recording.ports.push_back(address.port);
+      }
+    } else {
+      inputs().push_back({.at = inputs().back().at, .kind = ProgramInput::Kind::kRestart});
     }
-    control_listener_ = bind_next();
-    environment_ = {{"ETCDCTL_ENDPOINTS", endpoints},
-                    {"LOCKSTEP_ENDPOINTS", endpoints},
-                    {"LOCKSTEP_SIM_URL", "http://" + control_listener_->address().ToString()}};
+    if (options.addresses.empty() && !options.environment) {
+      auto listener = server::Listener::Bind(LoopbackAddress(options, plan.clocks.size()));
+      ThrowIfError(listener.status());
+      control_listener_ = *std::move(listener);
+      environment_ =
+          VariablesOf(ports_.addresses(), control_listener_->address(), options.endpoints);
+    }
     if (!options.command.empty()) {
-      child_.emplace(options.command, environment_, options.captures);
+      child_.emplace(options.command, options.environment.value_or(environment_), options.captures);
     }
   }
 
   LiveResult Run() {
-    result_.run = RunPlan(result_.recorded, {.drive = [this](World& world) { Drive(world); }});
+    // A restore needs a new world, in which the remaining inputs are replayed.
+    do {
+      result_.run = RunPlan(result_.recorded, {.drive = [this](World& world) { Drive(world); }});
+    } while (!result_.run.failure && !has_exited_);
     if (!has_exited_) {  // an oracle has ended the run, and a replay must get that far
-      result_.recorded.recording.inputs.push_back(
-          {.at = CeilToMicroseconds(SimTime{} + result_.run.simulated),
-           .kind = ProgramInput::Kind::kExit});
+      Record({.at = CeilToMicroseconds(SimTime{} + result_.run.simulated),
+              .kind = ProgramInput::Kind::kExit});
     }
     result_.output = child_ ? child_->output() : "";
     return std::move(result_);
   }
 
  private:
-  struct Member {
-    std::unique_ptr<server::Listener>
-        listener;  // keeps the port, and refuses connections, while the member is down
-    std::unique_ptr<Front> front;
-    std::uint32_t restart_count = 0;  // identifies the process behind `front`
-    std::vector<ProgramOutput> outputs;
-  };
+  std::vector<ProgramInput>& inputs() { return result_.recorded.recording.inputs; }
 
+  // Returns at the exit of the command, or at a restore.
   void Drive(World& world) {
     world_ = &world;
     const absl::Cleanup collect = [this] {
       CopyLog();
-      result_.faults = world_->program().begun_faults();
+      result_.requests = {world_->program().requests()};
+      ports_.Detach();
     };
-    world.program().on_output = [this](ProgramOutput output) {
-      members_[output.node.value - 1].outputs.push_back(std::move(output));
-    };
-    world.RunUntil(kProgramStart);
-    clock_ = Stopwatch();
+    Replay();
+    ports_.Attach(world);
+    world.program().on_shell_fault = [this](const ShellFault& fault) { Apply(fault); };
+    origin_ = world.now();
+    pace_ = Stopwatch();
     CatchUp(kFaultEffectTime);
-    const ControlPort control(std::move(control_listener_), [this](auto... request) {
-      tasks_.Put([this, request...] { Control(request...); });
-    });
-    if (child_) {
-      child_->Start();
-    } else {
-      for (const auto& [name, value] : environment_) {
-        absl::PrintF("%s=%s\n", name, value);
-      }
-      std::fflush(stdout);
+    if (!lifetime_.has_value()) {
+      Start();
     }
-    for (Duration next_poll; !has_exited_; CatchUp()) {
+    for (Duration next_poll; !has_exited_ && !restore_; CatchUp()) {
       const Duration sleep = std::min(kPollInterval, world.next_event_time() - PacedTime());
       std::vector<std::function<void()>> tasks;
       tasks_.TakeAll(std::chrono::steady_clock::now() + std::chrono::nanoseconds(sleep.ns), &tasks);
@@ -146,80 +157,109 @@ class LiveRun {
       for (const std::function<void()>& task : tasks) {
         task();
       }
-      if (clock_.Elapsed() >= next_poll) {
-        next_poll = clock_.Elapsed() + kPollInterval;
+      if (pace_.Elapsed() >= next_poll && !restore_) {
+        next_poll = pace_.Elapsed() + kPollInterval;
         Poll();
       }
     }
+    if (restore_.has_value()) {
+      DropInputsFor(*std::exchange(restore_, std::nullopt));
+    }
   }
 
-  SimTime PacedTime() const { return kProgramStart + advanced_ + clock_.Elapsed(); }
+  void Replay() {
+    batch_time_ = {};
+    revisions_.clear();
+    for (const ProgramInput& input : inputs()) {
+      Feed(input);
+    }
+    copied_lines_ = inputs().empty() ? 0 : world_->program().log().size();
+    world_->RunUntil(std::max(world_->now(), kProgramStart));
+    const bool restarts = !inputs().empty() && inputs().back().kind == ProgramInput::Kind::kRestart;
+    while (restarts && world_->Leader() == NodeId() &&
+           world_->now() < inputs().back().at + Seconds(60)) {
+      world_->RunUntil(world_->now() + Milliseconds(10));
+    }
+    if (options_.on_recorded != nullptr) {
+      options_.on_recorded(result_.recorded, 0);
+    }
+  }
+
+  void Start() {
+    lifetime_.emplace();
+    if (control_listener_ != nullptr) {
+      control_.emplace(std::move(control_listener_), [this](auto... request) {
+        tasks_.Put([this, request...] { Control(request...); });
+      });
+    }
+    if (child_) {
+      child_->Start();
+    } else if (options_.on_ready != nullptr) {
+      options_.on_ready();
+    } else {
+      for (const auto& [name, value] : environment_) {
+        absl::PrintF("%s", value ? absl::StrCat(name, "=", *value, "\n") : "");
+      }
+      std::fflush(stdout);
+    }
+  }
+
+  SimTime PacedTime() const { return origin_ + pace_.Elapsed(); }
+  Revision CommittedRevision() const { return world_->judge().reference().revision(); }
 
   void Handle(ProgramInput input) {
     input.at = CeilToMicroseconds(std::max(world_->now(), batch_time_));
     result_.calls += input.begins_call() ? 1 : 0;
-    if (options_.records) {
-      result_.recorded.recording.inputs.push_back(input);
+    Record(input);
+    Feed(input);
+  }
+
+  void Record(const ProgramInput& input) {
+    inputs().push_back(input);
+    if (options_.on_recorded != nullptr && !has_exited_) {
+      options_.on_recorded(result_.recorded, inputs().size() - 1);
     }
+  }
+
+  void Feed(const ProgramInput& input) {
+    world_->RunUntil(input.at);
+    revisions_.push_back(CommittedRevision());
     world_->Handle(input);
+  }
+
+  void Apply(const ShellFault& fault) {
+    if (fault.fault.kind != FaultKind::kRestoreBackup) {
+      if (!ports_.Apply(fault)) {
+        Log("pause-client has no effect: no process of the command has the request's connection");
+      }
+    } else if (!inputs().empty()) {
+      restore_ = fault.fault;
+    }
+  }
+
+  // Ends the recording at the moment of the backup.
+  void DropInputsFor(const Fault& restore) {
+    const std::uint64_t now = CommittedRevision().value;
+    const Revision backup{now - std::min(now - 1, static_cast<std::uint64_t>(restore.amount))};
+    std::size_t first = inputs().size() - 1;
+    while (first > 0 && revisions_[first] > backup &&
+           inputs()[first - 1].kind != ProgramInput::Kind::kRestore) {
+      --first;
+    }
+    inputs()[first] = {
+        .at = inputs()[first].at, .kind = ProgramInput::Kind::kRestore, .fault = restore};
+    inputs().resize(first + 1);
   }
 
   // Advances the clock, handles the events that are due, and passes their results to the ports.
   void CatchUp(Duration advance = {}) {
-    advanced_ = advanced_ + advance;
+    origin_ = origin_ + advance;
     for (const SimTime until = PacedTime() + kLookAhead;
          !has_exited_ && world_->next_event_time() <= until;) {
       world_->Step();
     }
-    for (NodeId id{1}; id.value <= members_.size(); id = id.Next()) {
-      UpdateFront(id, members_[id.value - 1]);
-    }
+    ports_.Update();
     CopyLog();
-  }
-
-  void UpdateFront(NodeId id, Member& member) {
-    const RpcPort* const port = world_->calls().PortAt(ClientAddressOf(id));
-    const std::uint32_t restart_count = world_->node(id).restart_count();
-    if (member.front != nullptr && restart_count != member.restart_count) {
-      member.front->ReleasePort();
-      member.listener = BindLoopback(result_.recorded.recording.ports[id.value - 1]);
-      member.front.reset();
-    }
-    if (member.front == nullptr && port != nullptr) {
-      member.restart_count = restart_count;
-      const auto submit = [this](ProgramInput input) {
-        tasks_.Put([this, input = std::move(input)]() mutable { Handle(std::move(input)); });
-      };
-      member.front =
-          std::make_unique<Front>(std::move(member.listener), port->methods(),
-                                  Front::Options{id, [this] { return ++last_call_; }, submit,
-                                                 [this, id] { return Sample(id); }});
-      world_->node(id).machine().services().ExportTo(&member.front->metrics());
-    }
-    if (member.front != nullptr && !member.outputs.empty()) {
-      member.front->Send(std::move(member.outputs));
-    }
-    member.outputs.clear();
-  }
-
-  // Runs on a port's thread. It only reads the world, so it is no input.
-  server::NodeSample Sample(NodeId id) {
-    const auto promise = std::make_shared<std::promise<server::NodeSample>>();
-    std::future<server::NodeSample> sample = promise->get_future();
-    tasks_.Put([this, id, promise] {
-      if (const SimNode& node = world_->node(id); node.running() && !node.paused()) {
-        const server::ServiceContext& context = node.services().context();
-        const Status status = node.replica().GetStatus(node.LocalTime());
-        promise->set_value({.status = status,
-                            .described = server::DescribeNode(context, status),
-                            .links = context.links(),
-                            .log_db_bytes = context.log_db_bytes(),
-                            .state_db_bytes = context.state_db_bytes()});
-      }
-    });
-    return sample.wait_for(std::chrono::seconds(1)) == std::future_status::ready
-               ? sample.get()
-               : server::NodeSample();
   }
 
   void Control(const std::string& verb, const std::string& argument,
@@ -247,14 +287,14 @@ class LiveRun {
   }
 
   bool MustStop() const {
-    return Interrupted() || (options_.timeout && clock_.Elapsed() >= *options_.timeout);
+    return Interrupted() || (options_.timeout && lifetime_->Elapsed() >= *options_.timeout);
   }
 
   void Poll() {
-    for (const Member& member : members_) {
-      if (member.front != nullptr) {
-        member.front->PollCancellations();
-      }
+    ports_.PollCancellations();
+    if (options_.on_recorded != nullptr &&
+        (inputs().empty() || batch_time_ > inputs().back().at + kIdleInputInterval)) {
+      Handle({.kind = ProgramInput::Kind::kIdle});
     }
     const std::optional<Child::Exit> exit = child_ ? child_->Poll() : std::nullopt;
     if (exit.has_value() || (!child_ && MustStop())) {
@@ -263,8 +303,9 @@ class LiveRun {
               .data = exit ? WithOutput(Conclude(*exit), child_->output()) : ""});
     } else if (child_ && MustStop()) {
       const bool has_grace = Interrupted() && tcgetpgrp(STDIN_FILENO) == getpgrp();
-      stop_at_ = stop_at_.value_or(clock_.Elapsed() + (has_grace ? kInterruptGrace : Duration()));
-      if (clock_.Elapsed() >= *stop_at_) {
+      stop_at_ =
+          stop_at_.value_or(lifetime_->Elapsed() + (has_grace ? kInterruptGrace : Duration()));
+      if (lifetime_->Elapsed() >= *stop_at_) {
         child_->Stop();  // the cluster keeps serving while the command cleans up
       }
     }
@@ -311,19 +352,22 @@ class LiveRun {
   const LiveOptions& options_;
   LiveResult result_;
   World* world_ = nullptr;
-  Stopwatch clock_;
-  Duration advanced_;
+  SimTime origin_;  // the world's time when `pace_` began, plus all advances
+  Stopwatch pace_;
+  std::optional<Stopwatch> lifetime_;  // since the ports were first open
   SimTime batch_time_;  // inputs that arrive together share a time, so that the members batch them
+  std::vector<Revision> revisions_;  // the committed one at each input
+  std::optional<Fault> restore_;
   std::size_t copied_lines_ = 0;
   std::optional<Duration> stop_at_;
   bool has_exited_ = false;
-  std::map<std::string, std::string> environment_;
+  Environment environment_;
 
-  std::atomic<std::uint64_t> last_call_ = 0;
   server::Mailbox<std::function<void()>> tasks_;
-  std::vector<Member> members_;
+  MemberPorts ports_;
   std::unique_ptr<server::Listener> control_listener_;
   std::optional<Child> child_;
+  std::optional<ControlPort> control_;
 };
 
 }  // namespace

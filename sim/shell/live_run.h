@@ -3,33 +3,52 @@
 #ifndef LOCKSTEP_SIM_SHELL_LIVE_RUN_H_
 #define LOCKSTEP_SIM_SHELL_LIVE_RUN_H_
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "server/node/base/address.h"
 #include "sim/plan/plan.h"
+#include "sim/program/profile.h"
+#include "sim/shell/child.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {
 
 inline constexpr int kExitTimedOut = 124;  // as in timeout(1)
 
+// What ETCDCTL_ENDPOINTS holds.
+enum class EndpointForm : std::uint8_t { kHosts, kUrls, kNone };
+
 struct LiveOptions {
-  std::vector<std::string>
-      command;                   // empty: prints the endpoints, and serves until SIGINT or SIGTERM
-  std::uint16_t first_port = 0;  // 0: any free ones
+  std::vector<std::string> command;  // empty: serves until SIGINT or SIGTERM
+  std::uint16_t first_port = 0;      // 0: any free ones
+  EndpointForm endpoints = EndpointForm::kHosts;
   std::optional<Duration> timeout = {};
-  bool records = true;
   // Keeps the command's output, instead of passing it on and reporting faults and hints on standard error.
   bool captures = false;
+
+  // ---- For sim/shell/stand_in.h
+
+  // Takes the place of the variables that name this cluster.
+  std::optional<Environment> environment = {};
+  // If not empty, the only member listens here, and the plan's inputs are replayed first.
+  std::vector<server::Address> addresses = {};
+  // Called when the ports are first open, instead of printing the variables.
+  std::function<void()> on_ready = nullptr;
+  // Called for each new input, at least once a second, with the number of inputs that are unchanged.
+  std::function<void(const Plan& recorded, std::size_t unchanged)> on_recorded = nullptr;
 };
 
 struct LiveResult {
   RunResult run;
-  Plan recorded;                 // replays the run, if LiveOptions::records
-  std::vector<Fault> faults;     // those that began
-  std::vector<std::string> log;  // see Program::log()
+  Plan recorded;                                   // replays the run
+  std::vector<std::string> log;                    // see Program::log()
+  std::vector<std::vector<SeenRequest>> requests;  // to each cluster of the run
   std::uint64_t calls = 0;
   int exit_code = 0;  // the command's, as a shell reports it, or kExitTimedOut
   std::string output;

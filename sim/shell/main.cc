@@ -5,6 +5,7 @@
 #ifndef LOCKSTEP_CORE_ONLY
 #include "sim/shell/control.h"
 #include "sim/shell/serve.h"
+#include "sim/shell/stand_in.h"
 #endif
 
 int main(int argc, char** argv) {
@@ -12,7 +13,8 @@ int main(int argc, char** argv) {
 #ifdef LOCKSTEP_CORE_ONLY
   return sim::RunProgram(argc, argv, nullptr);
 #else
-  const sim::ShellCommands shell{sim::PlanOf, sim::Serve, sim::HuntCommand, sim::CallControlPort};
+  const sim::ShellCommands shell{sim::GivenPlan, sim::Serve, sim::HuntCommand, sim::CallControlPort,
+                                 sim::RunAsEtcd};
   return sim::RunProgram(argc, argv, nullptr, &shell);
 #endif
 }

@@ -13,30 +13,49 @@
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/program/program.h"
+#include "sim/shell/stand_in.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
-std::vector<FaultKind> KindsToGenerate(const ServeCommand& command) {
-  const std::vector<FaultKind> all = GeneratedProgramFaults();
-  std::vector<FaultKind> kinds =
-      command.kinds.empty() && command.seed ? all : std::vector<FaultKind>();
-  for (const std::string& name : command.kinds) {
-    const auto found =
-        std::ranges::find_if(all, [&](FaultKind kind) { return name == RowOf(kind).name; });
-    if (found != all.end()) {
-      kinds.push_back(*found);
-    } else if (name != "none" || command.kinds.size() > 1) {
-      const auto append_name = [](std::string* to, FaultKind kind) { *to += RowOf(kind).name; };
-      throw UsageError("--faults: expected none, or some of " +
-                       absl::StrJoin(all, ",", append_name) + "; not '" + name + "'");
-    }
+constexpr Duration kTransparentOutageMax = Milliseconds(500);
+
+std::vector<FaultKind> KindsNamed(const std::string& name) {
+  if (name == "default" || name == "transparent") {
+    return GeneratedProgramFaults(name == "default" ? FaultGroup::kDefault
+                                                    : FaultGroup::kTransparent);
   }
-  if (kinds.empty() && !command.prefix.empty()) {
-    throw UsageError("--prefix applies to generated faults, so it needs --seed or --faults");
+  const std::vector<FaultKind> all = GeneratedProgramFaults(FaultGroup::kAll);
+  const auto found =
+      std::ranges::find_if(all, [&](FaultKind kind) { return name == RowOf(kind).name; });
+  if (found == all.end()) {
+    const auto append_name = [](std::string* to, FaultKind kind) { *to += RowOf(kind).name; };
+    throw UsageError("--faults: expected none, or some of " + absl::StrJoin(all, ",", append_name) +
+                     ",default,transparent; not '" + name + "'");
   }
-  return kinds;
+  return {*found};
+}
+
+void CheckCanPause(const ServeCommand& command) {
+  if (command.command.empty() || command.uses_stand_in) {
+    throw UsageError("pause-client needs a command after --, and does not work with --stand-in");
+  }
+}
+
+Plan PlanToServe(const ServeCommand& command) {
+  Plan plan = GivenPlan(command);
+  const bool generates = command.seed || !command.kinds.empty();
+  if (!generates && (!command.prefix.empty() || command.outage_max)) {
+    throw UsageError(std::string(command.outage_max ? "--outage-max" : "--prefix") +
+                     " applies to generated faults, so it needs --seed or --faults");
+  }
+  if (generates) {
+    const std::vector<Fault> drawn =
+        DrawProgramFaults(command.seed.value_or(1), PlanOptionsOf(command));
+    plan.faults.insert(plan.faults.begin(), drawn.begin(), drawn.end());
+  }
+  return plan;
 }
 
 [[noreturn]] void ThrowCannotWrite(const std::string& path) {
@@ -44,17 +63,15 @@ std::vector<FaultKind> KindsToGenerate(const ServeCommand& command) {
 }
 
 int ServeOrThrow(const ServeCommand& command, const std::string& program) {
-  const Plan plan = PlanOf(command);
+  const Plan plan = PlanToServe(command);
   for (const std::optional<std::string>& path : {command.record, command.html}) {
     if (path.has_value() && !std::ofstream(*path, std::ios::app)) {
       ThrowCannotWrite(*path);  // before the run, which may not repeat
     }
   }
   CatchInterrupts();
-  const LiveResult result = RunLive(plan, {.command = command.command,
-                                           .first_port = command.first_port,
-                                           .timeout = command.timeout,
-                                           .records = command.record || command.html});
+  const LiveResult result = command.uses_stand_in ? StandIn().Run(plan, LiveOptionsOf(command))
+                                                  : RunLive(plan, LiveOptionsOf(command));
   const std::optional<Failure>& failure = result.run.failure;
   if (failure && failure->property == kProgramFailed) {
     absl::FPrintF(stderr, "lockstep-sim: %s\n", failure->text.substr(0, failure->text.find('\n')));
@@ -79,13 +96,42 @@ int ServeOrThrow(const ServeCommand& command, const std::string& program) {
 
 }  // namespace
 
-Plan PlanOf(const ServeCommand& command) {
+ProgramPlanOptions PlanOptionsOf(const ServeCommand& command) {
+  ProgramPlanOptions options{.nodes = command.uses_stand_in ? 1 : command.nodes,
+                             .prefix = command.prefix};
+  using Names = std::vector<std::string>;
+  for (const std::string& name : command.kinds.empty()            ? Names{"default"}
+                                 : command.kinds == Names{"none"} ? Names()
+                                                                  : command.kinds) {
+    const std::vector<FaultKind> kinds = KindsNamed(name);
+    options.kinds.insert(options.kinds.end(), kinds.begin(), kinds.end());
+  }
+  if (std::ranges::count(options.kinds, FaultKind::kPauseClient) != 0) {
+    CheckCanPause(command);
+  }
+  // No library can hide an outage that outlasts its caller's timeout.
+  const bool is_transparent = std::ranges::count(command.kinds, "transparent") != 0;
+  options.outage_max =
+      command.outage_max.value_or(is_transparent ? kTransparentOutageMax : options.outage_max);
+  return options;
+}
+
+LiveOptions LiveOptionsOf(const ServeCommand& command) {
+  return {.command = command.command,
+          .first_port = command.first_port,
+          .endpoints = command.endpoints == "urls"   ? EndpointForm::kUrls
+                       : command.endpoints == "none" ? EndpointForm::kNone
+                                                     : EndpointForm::kHosts,
+          .timeout = command.timeout};
+}
+
+Plan GivenPlan(const ServeCommand& command) {
+  if (command.uses_stand_in && command.command.empty()) {
+    throw UsageError("--stand-in needs a command after --");
+  }
   std::string error;
-  std::optional<Plan> plan =
-      command.plan_file
-          ? ReadPlanFile(*command.plan_file, nullptr, &error)
-          : DrawProgramPlan(command.seed.value_or(1),
-                            {command.nodes, KindsToGenerate(command), command.prefix});
+  std::optional<Plan> plan = command.plan_file ? ReadPlanFile(*command.plan_file, nullptr, &error)
+                                               : HealthyProgramPlan(PlanOptionsOf(command).nodes);
   if (!plan || !plan->settings.serves_program) {
     throw UsageError(plan ? *command.plan_file + " lacks the line \"program\"" : error);
   }
@@ -95,6 +141,12 @@ Plan PlanOf(const ServeCommand& command) {
       throw UsageError("--fault " + ShellQuoted(text) + ": " + error);
     }
     plan->faults.emplace_back(*fault).at = kProgramStart;
+  }
+  if (std::ranges::count(plan->faults, FaultKind::kPauseClient, &Fault::kind) != 0) {
+    CheckCanPause(command);
+  }
+  if (command.uses_stand_in && plan->settings.nodes != 1) {
+    throw UsageError("--stand-in needs a plan with one node");
   }
   std::ranges::stable_sort(plan->faults, {}, &Fault::at);
   plan->recording.fails_on_hints |= command.fails_on_hints;

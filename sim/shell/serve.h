@@ -7,6 +7,7 @@
 
 #include "sim/cli/commands.h"
 #include "sim/hunt/hunt.h"
+#include "sim/plan/generate/program.h"
 #include "sim/shell/live_run.h"
 
 namespace lockstep::sim {
@@ -14,8 +15,10 @@ namespace lockstep::sim {
 int Serve(const ServeCommand& command, const std::string& program);
 int HuntCommand(const ServeCommand& command, HuntOptions options, const std::string& program);
 
-// Returns the plan that the flags ask for.
-Plan PlanOf(const ServeCommand& command);
+// These three translate the flags. GivenPlan() has no generated faults.
+Plan GivenPlan(const ServeCommand& command);
+ProgramPlanOptions PlanOptionsOf(const ServeCommand& command);
+LiveOptions LiveOptionsOf(const ServeCommand& command);
 
 // Returns the recording as a plan, with its version and trace hash in a comment.
 std::string RecordedPlan(const LiveResult& result);

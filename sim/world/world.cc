@@ -278,7 +278,16 @@ void World::Handle(const ProgramInput& input) {
     nemesis_.EndAll();
   } else if (input.kind == ProgramInput::Kind::kExit) {
     program_.Exit(input.data);
-  } else {
+  } else if (input.kind == ProgramInput::Kind::kRestore) {
+    program_.EndCalls();
+    program_.Disarm(input.fault);
+    BeginFault(input.fault);
+  } else if (input.kind == ProgramInput::Kind::kRestart) {
+    program_.EndCalls();
+    for (const std::unique_ptr<SimNode>& node : nodes_) {
+      nemesis_.CrashIfRunning(*node, {});
+    }
+  } else if (input.kind != ProgramInput::Kind::kIdle) {
     program_.Handle(input);
   }
   nemesis_.ApplyPendingCrashes();

@@ -482,6 +482,11 @@ ClusterTime ModelStore::ExpiryOf(const Lease& lease) {
   return {lease.renewed.value + static_cast<std::uint64_t>(lease.time_to_live.ns)};
 }
 
+std::string ModelStore::FirstKeyOf(LeaseId lease) const {
+  const auto found = keys_of_.find(lease);
+  return found == keys_of_.end() || found->second.empty() ? "" : *found->second.begin();
+}
+
 std::vector<std::string> ModelStore::KeysOf(LeaseId lease) const {
   const auto found = keys_of_.find(lease);
   return found == keys_of_.end() ? std::vector<std::string>()

@@ -90,6 +90,8 @@ class ModelStore {
   const std::map<LeaseId, Lease>& leases() const { return leases_; }
   static ClusterTime ExpiryOf(const Lease& lease);
   std::vector<std::string> KeysOf(LeaseId lease) const;
+  // Returns "" if the lease has no key.
+  std::string FirstKeyOf(LeaseId lease) const;
 
   static bool IsIn(const std::string& key, const kv::KeyRange& range);
   // Returns the number that a condition on `target` compares. `found` is nullopt for an absent key. Not for kValue.

@@ -9,15 +9,15 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr std::array kInputNames = {"call",   "open",   "send", "close",
-                                    "cancel", "inject", "heal", "exit"};
+constexpr std::array kInputNames = {"call", "open", "send",    "close",   "cancel", "inject",
+                                    "heal", "exit", "restore", "restart", "idle"};
 
 }  // namespace
 
 std::string Describe(const ProgramInput& input) {
   std::string text = absl::StrCat("input ", FormatTime(input.at), " ",
                                   kInputNames.at(static_cast<std::size_t>(input.kind)));
-  if (input.kind == ProgramInput::Kind::kInject) {
+  if (input.has_fault()) {
     absl::StrAppend(&text, " ", Describe(input.fault));
   } else if (input.kind <= ProgramInput::Kind::kCancel) {
     absl::StrAppend(&text, " call=", input.call);
@@ -41,7 +41,7 @@ ProgramInput ReadInput(LineWords words, Fault (*read_fault)(const LineWords&)) {
   }
   ProgramInput input{.at = SimTime{} + ReadDuration(words[1]),
                      .kind = ReadEnum<ProgramInput::Kind>(kInputNames, words[2])};
-  if (input.kind == ProgramInput::Kind::kInject) {
+  if (input.has_fault()) {
     words.erase(words.begin() + 2);
     input.fault = read_fault(words);
     input.fault.at = {};

@@ -79,12 +79,21 @@ constexpr char kPrograms[] = R"(
 
 The line `program` makes a plan one for [`serve`](serve.md). It has no operations, and the defaults of `lockstepd`'s timeouts.
 The program starts at time 10. `serve --record` adds the members' `ports` to that line, and a line `input TIME KIND ...` for each
-thing that the program did: `call`, `open`, `send`, `close`, `cancel`, `inject`, `heal` and `exit`. Bytes are escaped as in C, and a
-space is `\040`.
+thing that the program did: `call`, `open`, `send`, `close`, `cancel`, `inject`, `heal`, `exit`, `restore`, `restart` and `idle`.
+Bytes are escaped as in C, and a space is `\040`.
 
-With `on=KIND`, a fault waits for a request: a `read`, `write`, `watch`, `lease`, or any `request`. `prefix=BYTES` counts only those that
-name such a key, and `nth=N` takes the n-th. The first three faults below default to the next write, and all others begin at once.
-With `for=forever`, those below last until `heal`.
+A fault can wait for a request, as in `lose-response on=KV.Txn key=order/* nth=3`:
+
+| field | meaning |
+|---|---|
+| `on` | A method such as `KV.Txn`, or a class: `read`, `write` (the default), `watch`, `lease`, or any `request`. |
+| `key` | A pattern for the request's first key, in which `*` matches any bytes. A keep-alive has the first key of its lease. |
+| `prefix` | The request must name some key with this prefix. |
+| `after` | Requests count only once a fault of this kind has begun. |
+| `nth` | The fault begins at this matching request; by default the first. |
+| `node=called` | The fault affects the member that gets the request. |
+
+Without these fields, a fault that acts on a request takes the next write, and any other begins at once. With `for=forever`, it lasts until `heal`.
 
 | fault | fields | effect |
 |---|---|---|
@@ -132,7 +141,7 @@ std::string FieldsOf(const FaultRow& row) {
   for (const auto& [is_used, name] :
        {std::pair(row.node, "`node`"), std::pair(row.client, "`client`"),
         std::pair(row.peer, "`peer`"), std::pair(row.group, "`group`"),
-        std::pair(row.lasts, "`for`")}) {
+        std::pair(row.lasts, row.may_omit_duration ? "`for` (optional)" : "`for`")}) {
     if (is_used) {
       fields.emplace_back(name);
     }

@@ -13,6 +13,7 @@
 #include "sim/faults/faults.h"
 #include "sim/plan/format/recording.h"
 #include "sim/plan/format/words.h"
+#include "sim/program/request_info.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/actions.h"
 #include "sim/workload/scripts/counters.h"
@@ -35,12 +36,12 @@ const auto& RowNamed(const Rows& rows, const char* noun, const std::string& name
 }
 
 std::uint64_t ReadNode(const std::string& text) {
-  if (text == "leader") {
-    return kCurrentLeader;
+  if (text == "leader" || text == "called") {
+    return text == "leader" ? kCurrentLeader : kCalledMember;
   }
   const auto id = ReadNumber(text);
-  if (id == 0) {
-    throw BadLine{"there is no node 0"};
+  if (id == 0 || id == kCalledMember) {
+    throw BadLine{"there is no node " + text};
   }
   return id;
 }
@@ -65,14 +66,35 @@ Probe ReadProbe(const std::string& name) {
   throw BadLine{"there is no probe \"" + name + "\""};
 }
 
+FaultRow FaultRowNamed(const std::string& name) {
+  const bool is_of_program = std::ranges::any_of(
+      ProgramFaultRows(), [&](const FaultRow& row) { return name == row.name; });
+  return RowNamed(is_of_program ? ProgramFaultRows() : FaultRows(), "fault", name);
+}
+
+RequestTrigger ReadRequestTrigger(Arguments& arguments) {
+  RequestTrigger trigger{.kind = RequestKind::kAny,
+                         .nth = ReadNumber(arguments.TakeOr("nth", "1")),
+                         .prefix = ReadBytes(arguments.TakeOr("prefix", "")),
+                         .key = ReadBytes(arguments.TakeOr("key", ""))};
+  if (const std::string on = arguments.TakeOr("on", "write"); on.find('.') == std::string::npos) {
+    trigger.kind = ReadEnum<RequestKind>(kRequestKindNames, on);
+  } else if (IsMethodName(on)) {
+    trigger.method = on;
+  } else {
+    throw BadLine{"there is no method \"" + on + "\"; one is KV.Range"};
+  }
+  if (arguments.Has("after")) {
+    trigger.after = FaultRowNamed(arguments.Take("after")).kind;
+  }
+  return trigger;
+}
+
 Fault ReadFault(const LineWords& words) {
   if (words.size() < 3) {
     throw BadLine{"a fault needs a time and a kind"};
   }
-  const bool is_of_program = std::ranges::any_of(
-      ProgramFaultRows(), [&](const FaultRow& row) { return words[2] == row.name; });
-  const FaultRow row =
-      RowNamed(is_of_program ? ProgramFaultRows() : FaultRows(), "fault", words[2]);
+  const FaultRow row = FaultRowNamed(words[2]);
   Fault fault{.at = SimTime{} + ReadDuration(words[1]), .kind = row.kind};
   Arguments arguments(words, 3);
   if (row.node) {
@@ -87,7 +109,7 @@ Fault ReadFault(const LineWords& words) {
   if (row.group) {
     fault.group = ReadGroup(arguments.Take("group"));
   }
-  if (row.lasts) {
+  if (row.lasts && (arguments.Has("for") || !row.may_omit_duration)) {
     const std::string lasts = arguments.Take("for");
     fault.lasts = lasts == "forever" ? kForever : ReadDuration(lasts);
   }
@@ -97,10 +119,9 @@ Fault ReadFault(const LineWords& words) {
   fault.targets_trigger_node = row.node && arguments.Has("where");
   if (fault.targets_trigger_node || arguments.Has("when")) {
     fault.trigger = ReadProbe(arguments.Take(fault.targets_trigger_node ? "where" : "when"));
-  } else if (arguments.Has("on") || arguments.Has("nth") || arguments.Has("prefix")) {
-    fault.request = {ReadEnum<RequestKind>(kRequestKindNames, arguments.TakeOr("on", "write")),
-                     ReadNumber(arguments.TakeOr("nth", "1")),
-                     ReadBytes(arguments.TakeOr("prefix", ""))};
+  } else if (arguments.Has("on") || arguments.Has("nth") || arguments.Has("prefix") ||
+             arguments.Has("key") || arguments.Has("after") || fault.node == kCalledMember) {
+    fault.request = ReadRequestTrigger(arguments);
   }
   arguments.ExpectNoMore();
   return fault;
@@ -296,7 +317,12 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (fault.lasts == kForever && fault.kind < FaultKind::kLoseResponse && !MayLast(fault.kind)) {
     return "it cannot last forever";
   }
-  if (row.node && fault.node != kCurrentLeader && !IsNode(plan, fault.node)) {
+  if (fault.kind == FaultKind::kNewMember &&
+      (plan.settings.nodes < 3 || plan.settings.repair == 0 || fault.lasts == kForever)) {
+    return "it needs at least three members, the setting repair, and an end";
+  }
+  const bool is_called = fault.node == kCalledMember && fault.request.has_value();
+  if (row.node && fault.node != kCurrentLeader && !is_called && !IsNode(plan, fault.node)) {
     return "there is no node " + std::to_string(fault.node);
   }
   if (row.peer && !IsNode(plan, fault.peer)) {
@@ -369,10 +395,10 @@ std::string ValidateRecording(const Plan& plan) {
     return "each node needs one port, of at most 65535";
   }
   for (const ProgramInput& input : recording.inputs) {
-    const std::string wrong =
-        input.kind == ProgramInput::Kind::kInject                ? ValidateFault(plan, input.fault)
-        : input.begins_call() && !IsNode(plan, input.node.value) ? "there is no such node"
-                                                                 : "";
+    const std::string wrong = input.has_fault() ? ValidateFault(plan, input.fault)
+                              : input.begins_call() && !IsNode(plan, input.node.value)
+                                  ? "there is no such node"
+                                  : "";
     if (!wrong.empty()) {
       return absl::StrCat("input at ", FormatTime(input.at), ": ", wrong);
     }

@@ -31,17 +31,6 @@ Plan DrawPlan(std::uint64_t seed, Budget budget = Budget::kWithin,
 // DrawPlan() draws it: for measuring.
 Plan DrawBenchmarkPlan(std::uint64_t seed, std::int64_t operations_per_second);
 
-// The kinds of faults that DrawProgramPlan() can generate.
-std::vector<FaultKind> GeneratedProgramFaults();
-
-struct ProgramPlanOptions {
-  std::int64_t nodes = 3;
-  std::vector<FaultKind> kinds = GeneratedProgramFaults();
-  std::string prefix = {};  // only requests for these keys trigger faults
-};
-// The plan of this seed for an external program (sim/plan/recording.h).
-Plan DrawProgramPlan(std::uint64_t seed, const ProgramPlanOptions& options);
-
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_PLAN_GENERATE_DRAW_H_

@@ -1,0 +1,62 @@
+// One call of an external program. Only the implementation of Program includes this.
+
+#ifndef LOCKSTEP_SIM_PROGRAM_CALL_H_
+#define LOCKSTEP_SIM_PROGRAM_CALL_H_
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "sim/program/program.h"
+#include "sim/report/traced_transport.h"
+
+namespace lockstep::sim {
+
+// etcd responds with this if it cannot tell whether a request took effect.
+inline net::CallStatus RequestTimedOut() {
+  return {.code = absl::StatusCode::kUnavailable, .text = "etcdserver: request timed out"};
+}
+
+struct Program::Call {
+  Call(const ProgramInput& first, UserWorld& world)
+      : head(first),
+        method(first.method),
+        traced{.number = world.recorder.NextCall(), .client = 0, .node = first.node},
+        process(world.scheduler, nullptr, Random(0)) {}
+
+  bool is_unary() const { return head.kind == ProgramInput::Kind::kCall; }
+  bool is_watch() const {
+    return head.method.ends_with(".Watch/Watch") || head.method.ends_with("/Observe");
+  }
+
+  std::string token() const {
+    const auto found =
+        std::ranges::find(head.headers, "token", &std::pair<std::string, std::string>::first);
+    return found == head.headers.end() ? "" : found->second;
+  }
+
+  ProgramInput head;
+  const TracedMethod method;
+  const story::Call traced;
+  std::vector<std::string> requests;  // not yet passed to the network
+  bool closes = false;                // after those
+  std::set<std::size_t> holds;        // by fault number
+  std::int64_t lease = 0;             // that its latest request names
+  bool loses_response = false;
+  std::optional<std::size_t>
+      fails_after;       // the fault at whose end a lost request or response is reported
+  bool is_lost = false;  // it only waits for that
+  bool has_started = false;
+  bool has_ended = false;             // for the program
+  net::CallStream* stream = nullptr;  // owned by the task
+  Process process;  // last: its destructor unwinds the task, which cancels the call
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_PROGRAM_CALL_H_

@@ -1,0 +1,189 @@
+#include "sim/program/profile.h"
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <stdexcept>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "sim/program/key_pattern.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Keys with random names would otherwise make each request a site.
+constexpr std::size_t kPatternsPerMethodMax = 12;
+constexpr std::int64_t kTtlSecondsMax = 1'000'000;
+
+// Keeps the first `depth` levels of a pattern, and replaces the others with a *.
+std::string Truncated(const std::string& pattern, std::size_t depth) {
+  std::size_t length = 0;
+  for (; depth > 0; --depth) {
+    const std::size_t slash = pattern.find('/', length + 1);
+    if (slash == std::string::npos) {
+      return pattern;
+    }
+    length = slash + 1;
+  }
+  return pattern.substr(0, length) + '*';
+}
+
+// Returns the greatest depth at which the patterns are few enough.
+std::size_t DepthFor(const std::set<std::string>& patterns) {
+  for (std::size_t depth = 8;; --depth) {
+    std::set<std::string> truncated;
+    for (const std::string& pattern : patterns) {
+      truncated.insert(Truncated(pattern, depth));
+    }
+    if (truncated.size() <= kPatternsPerMethodMax) {
+      return depth;
+    }
+  }
+}
+
+std::vector<CallSite> FindSites(const std::vector<std::vector<SeenRequest>>& runs,
+                                const std::string& prefix) {
+  std::vector<std::pair<const RequestInfo*, std::string>> requests;
+  std::map<std::string, std::set<std::string>> patterns;  // by method
+  for (const std::vector<SeenRequest>& run : runs) {
+    for (const SeenRequest& request : run) {
+      if (request.info.Matches({.kind = RequestKind::kAny, .prefix = prefix}) &&
+          IsMethodName(request.info.method)) {
+        requests.emplace_back(&request.info, PatternOfKey(request.info.key));
+        patterns[request.info.method].insert(requests.back().second);
+      }
+    }
+  }
+  std::map<std::string, std::size_t> depths;
+  for (const auto& [method, all] : patterns) {
+    depths[method] = DepthFor(all);
+  }
+  std::vector<CallSite> sites;
+  for (const auto& [info, pattern] : requests) {
+    const RequestTrigger trigger{.kind = RequestKind::kAny,
+                                 .prefix = prefix,
+                                 .method = info->method,
+                                 .key = Truncated(pattern, depths.at(info->method))};
+    const auto found = std::ranges::find(sites, trigger, &CallSite::trigger);
+    if (found == sites.end()) {
+      sites.push_back({.trigger = trigger, .kind = info->kind});
+    } else if (found->kind == RequestKind::kAny || info->kind == RequestKind::kWrite) {
+      found->kind = info->kind;
+    }
+  }
+  return sites;
+}
+
+// Counts as the trigger of a fault will, since patterns may overlap.
+void CountRequests(const std::vector<SeenRequest>& run, CallSite* site) {
+  std::uint64_t nth = 0;
+  for (const SeenRequest& request : run) {
+    if (!request.info.Matches(site->trigger)) {
+      continue;
+    }
+    ++nth;
+    for (std::size_t i = 0; i < kPreconditionCount; ++i) {
+      if (CallSite::Span& span = site->spans.at(i); request.held.at(i)) {
+        span = {span.first == 0 ? nth : std::min(span.first, nth), std::max(span.last, nth)};
+      }
+    }
+  }
+}
+
+std::string UnescapedText(const nlohmann::json& text) {
+  std::string bytes;
+  if (!absl::CUnescape(text.get<std::string>(), &bytes)) {
+    throw std::runtime_error("invalid escape in " + text.dump());
+  }
+  return bytes;
+}
+
+}  // namespace
+
+ProgramProfile ProfileOf(const std::vector<std::vector<SeenRequest>>& runs,
+                         const std::string& prefix) {
+  ProgramProfile profile{.sites = FindSites(runs, prefix)};
+  for (const std::vector<SeenRequest>& run : runs) {
+    for (CallSite& site : profile.sites) {
+      CountRequests(run, &site);
+    }
+    for (const SeenRequest& request : run) {
+      const Duration ttl =
+          Seconds(std::clamp<std::int64_t>(request.info.ttl_seconds, 0, kTtlSecondsMax));
+      profile.longest_wait = std::max({profile.longest_wait, ttl, request.timeout});
+      if (ttl != Duration() && (profile.shortest_ttl == Duration() || ttl < profile.shortest_ttl)) {
+        profile.shortest_ttl = ttl;
+      }
+    }
+  }
+  return profile;
+}
+
+ProgramProfile AssumedProfile(std::uint64_t requests, const std::string& prefix) {
+  ProgramProfile profile{.longest_wait = Seconds(10)};
+  const auto add = [&](RequestKind kind, std::uint64_t count, const std::string& method = "") {
+    CallSite& site = profile.sites.emplace_back();
+    site.trigger = {
+        .kind = method.empty() ? kind : RequestKind::kAny, .prefix = prefix, .method = method};
+    site.kind = kind;
+    site.spans.fill({1, count});
+  };
+  // Repeated for weight: every program writes, but not every one watches.
+  for (int i = 0; i < 6; ++i) {
+    add(RequestKind::kWrite, requests);
+  }
+  add(RequestKind::kRead, requests);
+  add(RequestKind::kWatch, 1);
+  if (prefix.empty()) {
+    add(RequestKind::kLease, 1, "Lease.LeaseKeepAlive");
+  }
+  return profile;
+}
+
+std::string WriteProfile(const ProgramProfile& profile) {
+  nlohmann::json sites = nlohmann::json::array();
+  for (const CallSite& site : profile.sites) {
+    nlohmann::json spans;
+    for (const CallSite::Span& span : site.spans) {
+      spans.push_back({span.first, span.last});
+    }
+    sites.push_back({{"method", site.trigger.method},
+                     {"key", absl::CEscape(site.trigger.key)},
+                     {"prefix", absl::CEscape(site.trigger.prefix)},
+                     {"kind", site.kind},
+                     {"spans", spans}});
+  }
+  return nlohmann::json{{"sites", sites},
+                        {"shortest_ttl_ns", profile.shortest_ttl.ns},
+                        {"longest_wait_ns", profile.longest_wait.ns}}
+      .dump();
+}
+
+ProgramProfile ReadProfile(const std::string& text) {
+  try {
+    const nlohmann::json json = nlohmann::json::parse(text);
+    ProgramProfile profile;
+    json.at("shortest_ttl_ns").get_to(profile.shortest_ttl.ns);
+    json.at("longest_wait_ns").get_to(profile.longest_wait.ns);
+    for (const nlohmann::json& each : json.at("sites")) {
+      CallSite& site = profile.sites.emplace_back();
+      site.trigger = {.kind = RequestKind::kAny,
+                      .prefix = UnescapedText(each.at("prefix")),
+                      .method = each.at("method"),
+                      .key = UnescapedText(each.at("key"))};
+      each.at("kind").get_to(site.kind);
+      for (std::size_t i = 0; i < kPreconditionCount; ++i) {
+        const nlohmann::json& span = each.at("spans").at(i);
+        site.spans.at(i) = {
+            span.at(0), std::max(span.at(0).get<std::uint64_t>(), span.at(1).get<std::uint64_t>())};
+      }
+    }
+    return profile;
+  } catch (const nlohmann::json::exception& exception) {
+    throw std::runtime_error(exception.what());
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,151 @@
+// The part of Program that begins faults at its requests, and applies them to its calls.
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "sim/program/call.h"
+#include "sim/program/program.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr std::size_t kRequestTextMax = 120;
+
+}  // namespace
+
+void Program::BeginTriggeredFaults(Call& call, const RequestInfo& request) {
+  std::vector<Fault> due;
+  std::erase_if(armed_, [](const Armed& armed) {
+    return armed.matches == armed.fault.request.value_or(RequestTrigger()).nth;
+  });
+  for (Armed& armed : armed_) {
+    const RequestTrigger trigger = armed.fault.request.value_or(RequestTrigger());
+    const bool counts =
+        request.Matches(trigger) &&
+        (!trigger.after || std::ranges::count(begun_, *trigger.after, &Fault::kind) != 0);
+    if (counts && ++armed.matches == trigger.nth) {
+      due.push_back(armed.fault);
+    }
+  }
+  triggering_ = &call;
+  for (const Fault& fault : due) {
+    if (HasTarget(fault.kind)) {
+      begin_fault_(fault);
+    }
+  }
+  triggering_ = nullptr;
+}
+
+void Program::Disarm(const Fault& fault) {
+  std::erase_if(armed_, [&](const Armed& armed) { return armed.fault == fault; });
+}
+
+bool Program::HasTarget(FaultKind kind) const {
+  using enum FaultKind;
+  if (kind == kExpireLease || kind == kRevokeLease || kind == kWithholdKeepAlives) {
+    return !world_.judge.reference().store().leases().empty();
+  }
+  return kind != kExpireToken || !tokens_.empty();
+}
+
+void Program::FaultBegins(const Fault& fault, const std::string& description) {
+  begun_.push_back(fault);
+  log_.push_back("fault: " + description);
+  if (triggering_ != nullptr) {
+    const TracedMethod& method = triggering_->method;
+    const std::string request = method.Request(triggering_->requests.back());
+    absl::StrAppend(&log_.back(), ", at ", method.name(), " ", request.substr(0, kRequestTextMax),
+                    request.size() > kRequestTextMax ? " ..." : "");
+    triggers_.push_back(CallEvidence(triggering_->traced.number));
+  }
+}
+
+void Program::LoseRequest(std::optional<std::size_t> fault) {
+  triggering_->has_started = true;
+  triggering_->fails_after = fault;
+  triggering_->is_lost = fault.has_value();
+  Deliver(*triggering_, {}, RequestTimedOut());
+}
+
+void Program::LoseResponse(std::optional<std::size_t> fault) {
+  triggering_->loses_response = true;
+  triggering_->fails_after = fault;
+}
+
+void Program::HoldRequest(std::size_t fault) {
+  if (triggering_ != nullptr) {
+    triggering_->holds.insert(fault);
+  }
+}
+
+void Program::WithholdKeepAlives(std::size_t fault, LeaseId lease) {
+  withheld_[fault] = lease;
+  HoldRequest(fault);
+}
+
+void Program::EndCalls() {
+  for (const auto& [id, call] : calls_) {
+    if (!call->has_ended) {
+      Deliver(*call, {}, net::CallStatus{absl::StatusCode::kUnavailable, "connection reset"});
+    }
+  }
+}
+
+void Program::PassToShell(const Fault& fault, std::size_t number, bool begins) {
+  on_shell_fault({fault, number, begins, member_of_request(),
+                  triggering_ != nullptr ? triggering_->head.connection : 0});
+}
+
+void Program::BreakWatches(std::size_t fault) {
+  watch_holds_.insert(fault);
+  for (const auto& [id, call] : calls_) {
+    if (call->is_watch()) {
+      Deliver(*call, {}, net::CallStatus{absl::StatusCode::kUnavailable, "transport is closing"});
+    }
+  }
+}
+
+void Program::Release(std::size_t fault) {
+  watch_holds_.erase(fault);
+  withheld_.erase(fault);
+  for (const auto& [id, call] : calls_) {
+    if (call->fails_after == fault) {
+      call->fails_after.reset();
+      if (std::exchange(call->is_lost, false)) {
+        Deliver(*call, {}, RequestTimedOut());
+      }
+    }
+    if (call->holds.erase(fault) != 0) {
+      Pump(*call);
+    }
+  }
+}
+
+NodeId Program::member_of_request() const {
+  return triggering_ != nullptr ? triggering_->head.node : NodeId();
+}
+
+LeaseId Program::LeaseOfRequest() const {
+  const LeaseId named{triggering_ != nullptr ? static_cast<std::uint64_t>(triggering_->lease) : 0};
+  return world_.judge.reference().store().leases().contains(named) ? named : OldestLease();
+}
+
+LeaseId Program::OldestLease() const {
+  const ModelStore& store = world_.judge.reference().store();
+  std::optional<std::tuple<bool, Revision, LeaseId>> best;
+  for (const auto& [id, lease] : store.leases()) {
+    Revision oldest{kv::kUnlimited};
+    for (const std::string& key : store.KeysOf(id)) {
+      oldest = std::min(oldest, store.keys().at(key).create_revision);
+    }
+    const bool is_own =
+        triggering_ != nullptr && clients_.UsesLease(triggering_->head.connection, id);
+    const std::tuple rank(!is_own, oldest, id);
+    best = std::min(rank, best.value_or(rank));
+  }
+  return best ? std::get<LeaseId>(*best) : LeaseId();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,146 @@
+#include <algorithm>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "sim/program/hints.h"
+#include "sim/program/key_pattern.h"
+#include "sim/trace/describe.h"
+#include "sim/workload/user/user.h"
+
+namespace lockstep::sim {
+namespace {
+
+// One repeat may come from another thread, which has not seen the error.
+constexpr std::uint64_t kFutileRepeatsMin = 2;
+
+std::string NameOfLease(std::int64_t lease) {
+  return LeaseName({static_cast<std::uint64_t>(lease)});
+}
+
+}  // namespace
+
+void StuckHints::Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request,
+                      const std::string& token) {
+  if (request.kind != RequestKind::kAny) {
+    pending_[call] = {connection, request, token, scheduler_.now()};
+  }
+  if (request.is_keep_alive()) {
+    renewals_[request.lease] = {call, connection};
+  } else if (request.method == "Lease.LeaseRevoke" &&
+             store_.leases().contains({static_cast<std::uint64_t>(request.lease)})) {
+    revoked_.insert(request.lease);
+  }
+}
+
+void StuckHints::Received(std::uint64_t call, const std::string& response) {
+  const auto found = pending_.find(call);
+  if (found == pending_.end()) {
+    return;
+  }
+  const RequestInfo& request = found->second.request;
+  if (request.is_keep_alive()) {
+    if (const auto renewal = ParseAs<etcdserverpb::LeaseKeepAliveResponse>(response);
+        renewal.ttl() <= 0) {
+      CountFutile(call, NameOfLease(renewal.id()) + ", which has expired");
+    }
+  } else if (request.kind == RequestKind::kWatch) {
+    if (ParseAs<etcdserverpb::WatchResponse>(response).compact_revision() != 0) {
+      CountFutile(call, absl::StrCat("revision ", request.revision, ", which is compacted"));
+    } else if (absl::StrContains(response, "etcdserver: invalid auth token")) {
+      CountFutile(call, "a token that has expired", found->second.token);
+    }
+  } else if (!request.deletes.empty()) {
+    deletions_.insert(RevisionOfResponse(response));
+  }
+}
+
+void StuckHints::Ended(std::uint64_t call, const net::CallStatus& status) {
+  const auto found = pending_.find(call);
+  if (found == pending_.end()) {
+    return;
+  }
+  const RequestInfo& request = found->second.request;
+  if (absl::StrContains(status.text, "lease not found") && request.kind == RequestKind::kWrite) {
+    CountFutile(call, NameOfLease(request.lease) + ", which has expired");
+  } else if (absl::StrContains(status.text, "revision has been compacted")) {
+    CountFutile(call, absl::StrCat("revision ", request.revision, ", which is compacted"));
+  } else if (absl::StrContains(status.text, "invalid auth token")) {
+    CountFutile(call, "a token that has expired", found->second.token);
+  }
+  const bool registers = request.ttl_seconds != 0 || (request.lease != 0 && !request.puts.empty());
+  if (registers && !status.ok()) {
+    last_failed_registration_ = {
+        store_.revision(),
+        {request.method + " failed with " + Quoted(status.text), {CallEvidence(call)}}};
+  }
+  pending_.erase(found);
+}
+
+void StuckHints::CountFutile(std::uint64_t call, const std::string& cause,
+                             const std::string& token) {
+  const Pending& pending = pending_.at(call);
+  const auto [found, is_new] =
+      futile_.try_emplace({cause, token}, Futile{.refused = scheduler_.now(), .first_call = call});
+  // Requests that were already in flight are no repeats.
+  if (Futile& futile = found->second; !is_new && pending.sent > futile.refused) {
+    ++futile.repeats;
+    futile.last_call = call;
+    futile.connection = pending.connection;
+    futile.method = pending.request.method;
+  }
+}
+
+std::map<std::string, std::deque<StuckHints::ExpiredKey>> StuckHints::FindUnreplacedKeys() const {
+  std::map<std::string, std::deque<ExpiredKey>> expired;
+  std::map<std::string, LeaseId> leases;  // of the keys that exist
+  for (const ModelStore::Change& change : store_.changes()) {
+    if (change.key_value && change.key_value->lease != LeaseId()) {
+      const auto found = expired.find(PatternOfKey(change.key));
+      if (!leases.contains(change.key) && found != expired.end() && !found->second.empty()) {
+        found->second.pop_front();
+      }
+      leases[change.key] = change.key_value->lease;
+    } else if (const auto deleted = leases.extract(change.key); deleted && !change.key_value) {
+      const auto lease = static_cast<std::int64_t>(deleted.mapped().value);
+      if (renewals_.contains(lease) && !revoked_.contains(lease) &&
+          !deletions_.contains(change.id.revision) && !store_.leases().contains(deleted.mapped())) {
+        expired[PatternOfKey(change.key)].push_back({&change, lease});
+      }
+    }
+  }
+  return expired;
+}
+
+void StuckHints::AddTo(Findings* findings) const {
+  std::vector<Hint>& hints = findings->hints_after_failure;
+  for (const auto& [cause, futile] : futile_) {
+    if (futile.repeats >= kFutileRepeatsMin && hints.size() < kHintsMax) {
+      hints.push_back(
+          {absl::StrCat("stuck client: ", clients_.NameOf(futile.connection), " repeats ",
+                        futile.method, " with ", cause.first, "; it did so ", futile.repeats,
+                        " times after the first refusal"),
+           {CallEvidence(futile.first_call), CallEvidence(futile.last_call)}});
+    }
+  }
+  for (const auto& [pattern, keys] : FindUnreplacedKeys()) {
+    if (keys.empty() || hints.size() >= kHintsMax) {
+      continue;
+    }
+    const auto& [deletion, lease] = keys.back();
+    const auto& [call, connection] = renewals_.at(lease);
+    Hint& hint = hints.emplace_back(
+        Hint{absl::StrCat("lost registration: ", Quoted(deletion->key), " of ",
+                          clients_.NameOf(connection), " expired with its lease at revision ",
+                          deletion->id.revision.value, ", and no such key was put again"),
+             {CallEvidence(call), RevisionEvidence(deletion->id.revision)}});
+    // A client may give its lease up just before it expires.
+    if (const auto& [revision, attempt] = last_failed_registration_;
+        revision.Next() >= deletion->id.revision) {
+      hint.text += "; the last attempt ended when " + attempt.text;
+      hint.evidence.insert(hint.evidence.end(), attempt.evidence.begin(), attempt.evidence.end());
+    }
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,55 @@
+// Runs the command of a hunt, in worker processes.
+
+#ifndef LOCKSTEP_SIM_SHELL_COMMAND_RUNNER_H_
+#define LOCKSTEP_SIM_SHELL_COMMAND_RUNNER_H_
+
+#include <cstddef>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/cli/commands.h"
+#include "sim/program/profile.h"
+#include "sim/shell/live_run.h"
+#include "sim/shell/stand_in.h"
+
+namespace lockstep::sim {
+
+class CommandRunner {
+ public:
+  using Faults = std::vector<Fault>;
+
+  // Lowers the jobs of `hunt` to one if the runs would share ports. Throws std::runtime_error.
+  // REQUIRES: `command` and `hunt` outlive this.
+  CommandRunner(const ServeCommand& command, HuntOptions* hunt);
+
+  // Runs the command without faults, and derives the timeout of later runs. Throws std::runtime_error unless it passes
+  // and makes a call.
+  ProgramProfile RunHealthy();
+  Duration timeout() const { return *live_.timeout; }
+
+  // Runs the command once. REQUIRES: this is a worker process.
+  LiveResult RunInWorker(const Faults& faults) const;
+
+  // Runs the command with each set of faults, as many at once as the hunt allows. Passes each result and its index to
+  // `done`, and abandons the other runs once that or `may_continue` returns false. Of a run that passes, the result has only `run`.
+  void RunAll(const std::vector<Faults>& sets,
+              const std::function<bool(std::size_t, LiveResult)>& done,
+              const std::function<bool()>& may_continue) const;
+
+ private:
+  LiveResult Run(const Plan& plan) const;
+
+  const ServeCommand& command_;
+  const HuntOptions& hunt_;
+  const Plan healthy_;
+  LiveOptions live_;
+  std::optional<StandIn> stand_in_;
+  bool uses_private_networks_ = false;
+  mutable bool has_private_network_ = false;  // in a worker
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_SHELL_COMMAND_RUNNER_H_

@@ -1,0 +1,146 @@
+#include "sim/shell/fault_shrinker.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "sim/faults/faults.h"
+#include "sim/hunt/stopwatch.h"
+
+namespace lockstep::sim {
+namespace {
+
+using Faults = CommandRunner::Faults;
+
+constexpr std::size_t kAttemptsPerSet = 3;
+constexpr std::size_t kRatingRuns = 10;
+constexpr std::size_t kPairsMax = 30;
+
+bool HasHint(const Failure& failure) { return absl::StrContains(failure.text, "\nhint: "); }
+
+Faults BegunFaults(Faults faults, const Failure& failure) {
+  std::erase_if(faults, [&](const Fault& fault) {
+    const std::string line = "\nfault: " + Describe(fault);
+    return !absl::StrContains(failure.text + "\n", line + "\n") &&
+           !absl::StrContains(failure.text, line + ", at ");
+  });
+  return faults;
+}
+
+// Whether each fault that waits for another one has it.
+bool CanBegin(const Faults& faults) {
+  return std::ranges::all_of(faults, [&](const Fault& fault) {
+    return !fault.request || !fault.request->after ||
+           std::ranges::any_of(faults, [&](const Fault& other) {
+             return &other != &fault && other.kind == fault.request->after;
+           });
+  });
+}
+
+// No fault at all comes first, since the test itself may be flaky.
+std::vector<Faults> SinglesOf(const Faults& faults) {
+  std::vector<Faults> sets = {{}};
+  for (const Fault& fault : faults) {
+    sets.push_back({fault});
+  }
+  return sets;
+}
+
+std::vector<Faults> PairsOf(const Faults& faults) {
+  std::vector<Faults> sets;
+  for (std::size_t i = 0; i < faults.size(); ++i) {
+    for (std::size_t j = i + 1; j < faults.size() && sets.size() < kPairsMax; ++j) {
+      sets.push_back({faults[i], faults[j]});
+    }
+  }
+  return sets;
+}
+
+std::vector<Faults> WithoutOne(const Faults& faults) {
+  std::vector<Faults> sets(faults.size(), faults);
+  for (std::size_t i = 0; i < sets.size(); ++i) {
+    sets[i].erase(sets[i].begin() + static_cast<std::ptrdiff_t>(i));
+  }
+  return sets;
+}
+
+class FaultShrinker {
+ public:
+  FaultShrinker(const CommandRunner& runner, const Faults& faults, const Failure& failure,
+                Duration time)
+      : runner_(runner),
+        failure_(failure),
+        time_(time),
+        result_{.faults = BegunFaults(faults, failure)} {}
+
+  ShrunkFaults Shrink() {
+    if (!TakeFirstThatFails(SinglesOf(result_.faults)) &&
+        !TakeFirstThatFails(PairsOf(result_.faults))) {
+      while (result_.faults.size() > 3 && TakeFirstThatFails(WithoutOne(result_.faults))) {
+      }
+    }
+    Rate();
+    result_.is_complete = HasTime();
+    return std::move(result_);
+  }
+
+ private:
+  bool HasTime() const { return !Interrupted() && watch_.Elapsed() < time_; }
+
+  bool FailsAlike(const LiveResult& result) const {
+    return result.run.failure && CauseOf(*result.run.failure) == CauseOf(failure_);
+  }
+
+  bool TakeFirstThatFails(std::vector<Faults> sets) {
+    std::erase_if(sets, [this](const Faults& set) {
+      return set.size() >= result_.faults.size() || !CanBegin(set);
+    });
+    std::vector<Faults> attempts;
+    for (std::size_t i = 0; i < kAttemptsPerSet; ++i) {
+      attempts.insert(attempts.end(), sets.begin(), sets.end());
+    }
+    bool has_found = false;
+    const auto done = [&](std::size_t index, LiveResult result) {
+      has_found = FailsAlike(result) && (HasHint(*result.run.failure) || !HasHint(failure_));
+      if (has_found) {
+        result_.faults = BegunFaults(attempts[index], *result.run.failure);
+        result_.failed_run = std::move(result);
+      }
+      return !has_found;
+    };
+    runner_.RunAll(attempts, done, [this] { return HasTime(); });
+    return has_found;
+  }
+
+  void Rate() {
+    const auto done = [this](std::size_t, LiveResult result) {
+      ++result_.runs;
+      if (FailsAlike(result)) {
+        ++result_.failures;
+        if (!result_.failed_run ||
+            (HasHint(*result.run.failure) && !HasHint(*result_.failed_run->run.failure))) {
+          result_.failed_run = std::move(result);
+        }
+      }
+      return true;
+    };
+    runner_.RunAll(std::vector(kRatingRuns, result_.faults), done, [this] { return HasTime(); });
+  }
+
+  const CommandRunner& runner_;
+  const Failure& failure_;
+  const Duration time_;
+  const Stopwatch watch_;
+  ShrunkFaults result_;
+};
+
+}  // namespace
+
+ShrunkFaults ShrinkFaults(const CommandRunner& runner, const std::vector<Fault>& faults,
+                          const Failure& failure, Duration time) {
+  return FaultShrinker(runner, faults, failure, time).Shrink();
+}
+
+}  // namespace lockstep::sim

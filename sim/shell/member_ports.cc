@@ -1,0 +1,190 @@
+#include "sim/shell/member_ports.h"
+
+#include <chrono>
+#include <csignal>
+#include <future>
+#include <utility>
+
+#include "server/node/native/cluster_service.h"
+#include "sim/machine/node_services.h"
+#include "sim/machine/rpc_port.h"
+#include "sim/shell/client_process.h"
+
+namespace lockstep::sim {
+namespace {
+
+// A simulated member stops faster than a real client acknowledges its GOAWAY.
+constexpr Duration kDrainGrace = Milliseconds(200);
+
+}  // namespace
+
+MemberPorts::MemberPorts(const std::vector<std::vector<server::Address>>& addresses,
+                         std::uint64_t last_number, Callbacks callbacks)
+    : callbacks_(std::move(callbacks)), last_call_(last_number), last_connection_(last_number) {
+  for (const std::vector<server::Address>& own : addresses) {
+    members_.emplace_back().addresses = own;
+    Bind(members_.back());
+  }
+}
+
+void MemberPorts::Bind(Member& member) {
+  for (server::Address& address : member.addresses) {
+    auto listener = server::Listener::Bind(address);
+    ThrowIfError(listener.status());
+    address = (*listener)->address();
+    member.listeners.push_back(*std::move(listener));
+  }
+}
+
+std::vector<server::Address> MemberPorts::addresses() const {
+  std::vector<server::Address> first;
+  first.reserve(members_.size());
+  for (const Member& member : members_) {
+    first.push_back(member.addresses.front());
+  }
+  return first;
+}
+
+void MemberPorts::Attach(World& world) {
+  world_ = &world;
+  world.program().on_output = [this](ProgramOutput output) {
+    members_[output.node.value - 1].outputs.push_back(std::move(output));
+  };
+}
+
+void MemberPorts::Detach() {
+  for (Member& member : members_) {
+    member.front.reset();
+    member.outputs.clear();
+  }
+  for (const auto& [fault, processes] : std::exchange(paused_, {})) {
+    server::SignalProcesses(processes, SIGCONT);
+  }
+  cut_offs_.clear();
+  world_ = nullptr;
+}
+
+void MemberPorts::Update() {
+  for (NodeId id{1}; id.value <= members_.size(); id = id.Next()) {
+    Update(id, members_[id.value - 1]);
+  }
+}
+
+void MemberPorts::Update(NodeId id, Member& member) {
+  const SimNode& node = world_->node(id);
+  if (member.front != nullptr && node.restart_count() != member.restart_count) {
+    if (member.is_draining || node.exits_voluntarily()) {
+      member.front->Send(std::exchange(member.outputs, {}));
+      member.front->Drain(kDrainGrace);
+    }
+    Close(member);
+  }
+  if (member.front == nullptr && member.listeners.empty()) {
+    Bind(member);
+  }
+  if (const RpcPort* const port = world_->calls().PortAt(ClientAddressOf(id));
+      member.front == nullptr && port != nullptr) {
+    Open(id, member, *port);
+  }
+  if (member.front != nullptr) {
+    member.front->wire().SetSilent(node.paused() || !cut_offs_.empty());
+    if (node.is_stopping() && !std::exchange(member.is_draining, true)) {
+      member.front->Drain({});
+    }
+    if (!member.outputs.empty()) {
+      member.front->Send(std::move(member.outputs));
+    }
+  }
+  member.outputs.clear();
+}
+
+void MemberPorts::Open(NodeId id, Member& member, const RpcPort& port) {
+  const auto submit = [this](ProgramInput input) {
+    callbacks_.post(
+        [this, input = std::move(input)]() mutable { callbacks_.handle(std::move(input)); });
+  };
+  member.restart_count = world_->node(id).restart_count();
+  member.is_draining = false;
+  member.front = std::make_unique<Front>(std::exchange(member.listeners, {}), port.methods(),
+                                         Front::Options{id, &last_call_, &last_connection_, submit,
+                                                        [this, id] { return Sample(id); }});
+  world_->node(id).machine().services().ExportTo(&member.front->metrics());
+}
+
+void MemberPorts::Close(Member& member) {
+  member.front->ReleasePorts();
+  Bind(member);
+  member.front.reset();
+}
+
+void MemberPorts::PollCancellations() {
+  for (const Member& member : members_) {
+    if (member.front != nullptr) {
+      member.front->PollCancellations();
+    }
+  }
+}
+
+bool MemberPorts::Apply(const ShellFault& fault) {
+  const FaultKind kind = fault.fault.kind;
+  if (kind == FaultKind::kPauseClient) {
+    return PauseClient(fault);
+  }
+  if (kind == FaultKind::kCutOff && fault.begins) {
+    cut_offs_.insert(fault.number);
+  } else {
+    cut_offs_.erase(fault.number);
+  }
+  for (const Member& member : members_) {
+    if (member.front == nullptr) {
+      continue;
+    }
+    if (Wire& wire = member.front->wire(); !fault.begins) {
+      wire.End(fault.number);
+    } else if (kind == FaultKind::kSilenceConnection) {
+      wire.Silence(fault.connection, fault.number);
+    } else if (kind == FaultKind::kHalfOpen) {
+      wire.MakeHalfOpen(fault.number);
+    } else if (kind == FaultKind::kResetConnections) {
+      wire.ResetAll();
+    }
+  }
+  return true;
+}
+
+bool MemberPorts::PauseClient(const ShellFault& fault) {
+  if (!fault.begins) {
+    server::SignalProcesses(paused_[fault.number], SIGCONT);
+    paused_.erase(fault.number);
+    return true;
+  }
+  Front* const front = members_[fault.node.value - 1].front.get();
+  if (const auto ports =
+          front != nullptr ? front->wire().PortsOf(fault.connection) : std::nullopt) {
+    paused_[fault.number] = ProcessesWithConnection(ports->first, ports->second);
+  }
+  server::SignalProcesses(paused_[fault.number], SIGSTOP);
+  return !paused_[fault.number].empty();
+}
+
+// Runs on a port's thread. It only reads the world, so it is no input.
+server::NodeSample MemberPorts::Sample(NodeId id) {
+  const auto promise = std::make_shared<std::promise<server::NodeSample>>();
+  std::future<server::NodeSample> sample = promise->get_future();
+  callbacks_.post([this, id, promise] {
+    if (const SimNode& node = world_->node(id); node.running() && !node.paused()) {
+      const server::ServiceContext& context = node.services().context();
+      const Status status = node.replica().GetStatus(node.LocalTime());
+      promise->set_value({.status = status,
+                          .described = server::DescribeNode(context, status),
+                          .links = context.links(),
+                          .log_db_bytes = context.log_db_bytes(),
+                          .state_db_bytes = context.state_db_bytes()});
+    }
+  });
+  return sample.wait_for(std::chrono::seconds(1)) == std::future_status::ready
+             ? sample.get()
+             : server::NodeSample();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,37 @@
+// A stand-in for the `etcd` program, for tests that start it themselves. Each process is a simulated cluster of one member
+// with the faults of the run. It writes its inputs to a journal, from which the run's verdict is derived, and from which
+// a later process with the same data directory continues.
+
+#ifndef LOCKSTEP_SIM_SHELL_STAND_IN_H_
+#define LOCKSTEP_SIM_SHELL_STAND_IN_H_
+
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "sim/shell/live_run.h"
+
+namespace lockstep::sim {
+
+// Owns a temporary directory. Both functions throw std::runtime_error.
+class StandIn {
+ public:
+  StandIn();
+  ~StandIn();
+  StandIn(const StandIn&) = delete;
+  StandIn& operator=(const StandIn&) = delete;
+
+  // Like RunLive(), but the command finds `etcd` in its PATH. The result is that of the cluster which is most likely to
+  // explain a failure. May be called in a forked process.
+  LiveResult Run(const Plan& plan, LiveOptions options) const;
+
+ private:
+  const std::filesystem::path directory_;
+};
+
+// The stand-in's process. `directory` is its run's, and `arguments` are etcd's. Returns an exit code.
+int RunAsEtcd(const std::string& directory, const std::vector<std::string>& arguments);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_SHELL_STAND_IN_H_

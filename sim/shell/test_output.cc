@@ -1,0 +1,84 @@
+#include "sim/shell/test_output.h"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <regex>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "sim/program/program.h"
+#include "sim/trace/describe.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr std::size_t kLineBytesMax = 300;
+constexpr std::ptrdiff_t kLastLinesShown = 12;
+constexpr std::ptrdiff_t kTestLinesShown = 6;
+
+using Lines = std::vector<std::string>;
+
+// Removes the colors that some runners print even into a pipe.
+std::string PlainLine(const std::string& line) {
+  static const std::regex color("\x1b\\[[0-9;]*m");
+  const std::string start = line.substr(0, 2 * kLineBytesMax);
+  const std::string plain =
+      start.find('\x1b') == std::string::npos ? start : std::regex_replace(start, color, "");
+  return absl::StrReplaceAll(plain.substr(0, kLineBytesMax), {{"\t", "    "}, {"\r", ""}});
+}
+
+// Returns the name of the test if a common runner reports a failure with this line, or else "".
+std::string FailedTestIn(const std::string& line) {
+  static const std::array<std::pair<const char*, std::regex>, 8> runners = {{
+      {"FAIL: ", std::regex(R"(^ *--- FAIL: (\S+))")},                        // go test
+      {"::", std::regex(R"(^(?:FAILED|ERROR) (\S+::\S+))")},                  // pytest
+      {": ", std::regex(R"(^(?:FAIL|ERROR): (\w+) \([\w.]+\))")},             // unittest
+      {"not ok ", std::regex(R"(^ *not ok \d+ (?:- )?([^#]*[^# ])$)")},       // TAP, node --test
+      {"FAILED", std::regex(R"(^(?:test (\S+) \.\.\.|(\S+ > .+)) FAILED)")},  // cargo, Gradle
+      {"FAIL",
+       std::regex(R"(^(?:\[  FAILED  \] (\S+\.\S+)| *\[FAIL\] (.+)))")},  // GoogleTest, Ginkgo
+      {"<<< ", std::regex(R"(^\[ERROR\] (\S+) +(?:-- )?Time elapsed.*<<< )")},  // Maven
+      {"● ", std::regex("^ *● (?!Console)(.+)")},                               // Jest
+  }};
+  for (const auto& [mark, pattern] : runners) {
+    if (std::smatch match;
+        line.find(mark) != std::string::npos && std::regex_search(line, match, pattern)) {
+      return match[1].matched ? match[1] : match[2];
+    }
+  }
+  return "";
+}
+
+void AppendLines(Lines::const_iterator first, Lines::const_iterator end, std::string* text) {
+  for (; first != end; ++first) {
+    absl::StrAppend(text, "\n| ", Printable(*first));
+  }
+}
+
+}  // namespace
+
+std::string WithOutput(std::string verdict, const std::string& output) {
+  if (verdict.empty()) {
+    return verdict;
+  }
+  Lines lines = absl::StrSplit(output, '\n', absl::SkipWhitespace());
+  std::ranges::transform(lines, lines.begin(), PlainLine);
+  const auto last_lines = lines.end() - std::min(std::ssize(lines), kLastLinesShown);
+  const auto test = std::ranges::find_if(
+      lines, [](const std::string& line) { return !FailedTestIn(line).empty(); });
+  if (test != lines.end()) {
+    absl::StrAppend(&verdict, kFirstFailedTest, Printable(FailedTestIn(*test)));
+  }
+  if (test < last_lines) {
+    AppendLines(test, test + std::min(kTestLinesShown, last_lines - test), &verdict);
+    verdict += last_lines - test > kTestLinesShown ? "\n| ..." : "";
+  }
+  AppendLines(last_lines, lines.end(), &verdict);
+  return verdict;
+}
+
+}  // namespace lockstep::sim
