@@ -26,9 +26,10 @@ jobs:
           mkdir lockstep
           tar -xzf lockstep.tar.gz -C lockstep --strip-components 1
           echo "$PWD/lockstep/bin" >>"$GITHUB_PATH"
-      # Put your own test after the "--". It finds the cluster in ETCDCTL_ENDPOINTS.
+      # Put your own test after the "--". It finds the cluster in ETCDCTL_ENDPOINTS; for other tests, see
+      # docs/develop/existing-suites.md.
       - name: Hunt
-        run: lockstep-sim hunt --seeds 30 --out chaos -- python3 transfer.py
+        run: lockstep-sim hunt --time 5m --seeds 200 --out chaos --junit chaos/junit.xml -- python3 transfer.py
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -128,7 +128,7 @@ const std::vector<FaultRow>& ProgramFaultRows() {
       {.kind = FaultKind::kLoseResponse,
        .name = "lose-response",
        .help = "The request takes effect, but fails with `etcdserver: request timed out`, at once "
-               "or when the fault ends.",
+               "or when the fault ends. A watch stream breaks instead.",
        .lasts = true,
        .may_omit_duration = true,
        .needs_request = true,

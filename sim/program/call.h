@@ -17,9 +17,8 @@
 
 namespace lockstep::sim {
 
-// etcd responds with this if it cannot tell whether a request took effect.
-inline net::CallStatus RequestTimedOut() {
-  return {.code = absl::StatusCode::kUnavailable, .text = "etcdserver: request timed out"};
+inline net::CallStatus BrokenStream() {
+  return {.code = absl::StatusCode::kUnavailable, .text = "transport is closing"};
 }
 
 struct Program::Call {
@@ -32,6 +31,13 @@ struct Program::Call {
   bool is_unary() const { return head.kind == ProgramInput::Kind::kCall; }
   bool is_watch() const {
     return head.method.ends_with(".Watch/Watch") || head.method.ends_with("/Observe");
+  }
+
+  // etcd responds with a timeout if it cannot tell whether a request took effect. It has no timeout for a watch.
+  net::CallStatus LossStatus() const {
+    return is_watch()
+               ? BrokenStream()
+               : net::CallStatus{absl::StatusCode::kUnavailable, "etcdserver: request timed out"};
   }
 
   std::string token() const {

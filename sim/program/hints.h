@@ -104,12 +104,11 @@ class WatchHints {
   void AddTo(Findings* findings) const;
 
  private:
-  // A watch that the cluster or the network has ended.
-  struct Loss {
+  struct Ending {
     std::uint64_t call = 0;
     std::uint64_t connection = 0;
     Revision known;
-    std::string cause;
+    std::string cause;  // empty if the program has closed the watch
   };
   struct Range {
     Revision known;  // the program has seen all changes up to this
@@ -117,7 +116,7 @@ class WatchHints {
     std::uint64_t last_call = 0;  // the last read, or the last broken watch
     bool is_broken = false;
     SimTime last_call_ended;
-    std::deque<Loss> losses;  // each later watch resumes one
+    std::vector<Ending> endings;  // a new watch resumes the last one
     // Dropped if a read follows before `gap_read_by`.
     std::optional<Hint> gap;
     bool gap_is_certain =

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <set>
 #include <stdexcept>
 #include <utility>
@@ -14,33 +15,32 @@ namespace lockstep::sim {
 namespace {
 
 // Keys with random names would otherwise make each request a site.
-constexpr std::size_t kPatternsPerMethodMax = 12;
+constexpr std::size_t kNamesPerMethodMax = 12;
+constexpr std::size_t kDirectoriesPerMethodMax =
+    64;  // Kubernetes has one for each type of resource
 constexpr std::int64_t kTtlSecondsMax = 1'000'000;
 
-// Keeps the first `depth` levels of a pattern, and replaces the others with a *.
-std::string Truncated(const std::string& pattern, std::size_t depth) {
+// Keeps the directories of a pattern up to `depth`, and replaces the rest with a *. Nullopt keeps everything.
+std::string Truncated(const std::string& pattern, std::optional<std::size_t> depth) {
   std::size_t length = 0;
-  for (; depth > 0; --depth) {
-    const std::size_t slash = pattern.find('/', length + 1);
-    if (slash == std::string::npos) {
-      return pattern;
-    }
-    length = slash + 1;
+  for (std::size_t i = 0; i < depth && pattern.find('/', length + 1) != std::string::npos; ++i) {
+    length = pattern.find('/', length + 1) + 1;
   }
-  return pattern.substr(0, length) + '*';
+  return depth.has_value() ? pattern.substr(0, length) + '*' : pattern;
 }
 
 // Returns the greatest depth at which the patterns are few enough.
-std::size_t DepthFor(const std::set<std::string>& patterns) {
-  for (std::size_t depth = 8;; --depth) {
+std::optional<std::size_t> DepthFor(const std::set<std::string>& patterns) {
+  for (std::size_t depth = 8; patterns.size() > kNamesPerMethodMax; --depth) {
     std::set<std::string> truncated;
     for (const std::string& pattern : patterns) {
       truncated.insert(Truncated(pattern, depth));
     }
-    if (truncated.size() <= kPatternsPerMethodMax) {
+    if (truncated.size() <= kDirectoriesPerMethodMax) {
       return depth;
     }
   }
+  return std::nullopt;
 }
 
 std::vector<CallSite> FindSites(const std::vector<std::vector<SeenRequest>>& runs,
@@ -56,7 +56,7 @@ std::vector<CallSite> FindSites(const std::vector<std::vector<SeenRequest>>& run
       }
     }
   }
-  std::map<std::string, std::size_t> depths;
+  std::map<std::string, std::optional<std::size_t>> depths;
   for (const auto& [method, all] : patterns) {
     depths[method] = DepthFor(all);
   }
@@ -130,10 +130,7 @@ ProgramProfile AssumedProfile(std::uint64_t requests, const std::string& prefix)
     site.kind = kind;
     site.spans.fill({1, count});
   };
-  // Repeated for weight: every program writes, but not every one watches.
-  for (int i = 0; i < 6; ++i) {
-    add(RequestKind::kWrite, requests);
-  }
+  add(RequestKind::kWrite, requests);
   add(RequestKind::kRead, requests);
   add(RequestKind::kWatch, 1);
   if (prefix.empty()) {

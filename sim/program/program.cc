@@ -105,7 +105,7 @@ RequestInfo Program::Observe(Call& call, const std::string& request) {
   const ModelStore& store = world_.judge.reference().store();
   const std::uint64_t connection = call.head.connection;
   RequestInfo info = DecodeRequestInfo(call.head.method, request);
-  if (info.kind == RequestKind::kLease) {
+  if (info.kind == RequestKind::kLease && info.lease != 0) {
     info.key = store.FirstKeyOf({static_cast<std::uint64_t>(info.lease)});
   }
   clients_.CountRequest(connection);
@@ -173,10 +173,10 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
   }
   if (response.has_value() && call.loses_response && (call.is_unary() || call.requests.empty())) {
     response.reset();
-    end = RequestTimedOut();
+    end = call.LossStatus();
     call.is_lost = call.fails_after.has_value();
   }
-  if (call.is_lost && (!end || end->ok() || end->text == RequestTimedOut().text)) {
+  if (call.is_lost && (!end || end->ok() || end->text == call.LossStatus().text)) {
     return;
   }
   const std::uint64_t number = call.traced.number;

@@ -66,7 +66,7 @@ void Program::LoseRequest(std::optional<std::size_t> fault) {
   triggering_->has_started = true;
   triggering_->fails_after = fault;
   triggering_->is_lost = fault.has_value();
-  Deliver(*triggering_, {}, RequestTimedOut());
+  Deliver(*triggering_, {}, triggering_->LossStatus());
 }
 
 void Program::LoseResponse(std::optional<std::size_t> fault) {
@@ -102,7 +102,7 @@ void Program::BreakWatches(std::size_t fault) {
   watch_holds_.insert(fault);
   for (const auto& [id, call] : calls_) {
     if (call->is_watch()) {
-      Deliver(*call, {}, net::CallStatus{absl::StatusCode::kUnavailable, "transport is closing"});
+      Deliver(*call, {}, BrokenStream());
     }
   }
 }
@@ -114,7 +114,7 @@ void Program::Release(std::size_t fault) {
     if (call->fails_after == fault) {
       call->fails_after.reset();
       if (std::exchange(call->is_lost, false)) {
-        Deliver(*call, {}, RequestTimedOut());
+        Deliver(*call, {}, call->LossStatus());
       }
     }
     if (call->holds.erase(fault) != 0) {

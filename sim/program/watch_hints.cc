@@ -22,7 +22,9 @@ std::vector<WatchHints::Range*> WatchHints::RangesIn(const kv::KeyRange& keys) {
   for (auto each = ranges_.lower_bound({keys.key, ""});
        !keys.end.empty() && each != ranges_.end() && ModelStore::IsIn(each->first.first, keys);
        ++each) {
-    ranges.push_back(&each->second);
+    if (&each->second != ranges.front()) {
+      ranges.push_back(&each->second);
+    }
   }
   return ranges;
 }
@@ -114,12 +116,9 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
   const bool continues =
       range.watches++ == 0 && range.last_call != 0 && sent <= range.last_call_ended + kResumeTime;
   for (Range* const covered : RangesIn(keys)) {
-    if (!covered->losses.empty() && covered != &range) {
-      covered->losses.pop_front();
+    if (!covered->endings.empty()) {
+      covered->endings.pop_back();
     }
-  }
-  if (!range.losses.empty()) {
-    range.losses.pop_front();
   }
   if (request.revision > 0 &&
       Revision{static_cast<std::uint64_t>(request.revision - 1)} > store_.revision()) {
@@ -152,33 +151,42 @@ void WatchHints::Closed(std::uint64_t call, Range& range, const std::string& cau
   --range.watches;
   range.is_broken = !cause.empty();
   range.last_call = range.is_broken ? call : 0;
-  if (range.is_broken) {
-    range.losses.push_back({call, streams_.at(call).connection, range.known, cause});
-  }
+  range.endings.push_back({call, streams_.at(call).connection, range.known, cause});
 }
 
 void WatchHints::Ended(std::uint64_t call, const net::CallStatus& status) {
   reads_.erase(call);
   if (const auto stream = streams_.find(call); stream != streams_.end()) {
+    const std::string cause =
+        status.code == absl::StatusCode::kUnavailable ? "failed with " + Quoted(status.text) : "";
     for (const auto& [id, range] : stream->second.watches) {
-      Closed(call, *range,
-             status.code == absl::StatusCode::kUnavailable ? "failed with " + Quoted(status.text)
-                                                           : "");
+      Closed(call, *range, cause);
+    }
+    for (const auto& [request, sent] : stream->second.creating) {
+      std::vector<Ending>& endings = RangeOf(request.ranges.front()).endings;
+      // An attempt to resume a lost watch loses no further one.
+      if (!cause.empty() && !request.is_conditional &&
+          (endings.empty() || endings.back().cause.empty())) {
+        endings.resize(std::max<std::size_t>(endings.size(), 1));
+        endings.back() = {call, stream->second.connection, store_.revision(), cause};
+      }
     }
     streams_.erase(stream);
   }
 }
 
 std::optional<Hint> WatchHints::FindLostWatch(const kv::KeyRange& keys, const Range& range) const {
+  const auto last = std::find_if(range.endings.rbegin(), range.endings.rend(),
+                                 [](const Ending& each) { return !each.cause.empty(); });
   // A client that waits for the deletion of a key needs no watch after it.
-  if (range.losses.empty() || (keys.end.empty() && !store_.keys().contains(keys.key))) {
+  if (last == range.endings.rend() || (keys.end.empty() && !store_.keys().contains(keys.key))) {
     return std::nullopt;
   }
-  const Loss& loss = range.losses.back();
-  Hint hint{absl::StrCat("lost watch: the watch of ", Describe(keys), " by ",
-                         clients_.NameOf(loss.connection), " ", loss.cause,
-                         ", and was never created again"),
-            {CallEvidence(loss.call)}};
+  const Ending& loss = *last;
+  Hint hint{
+      absl::StrCat("lost watch: the watch of ", Describe(keys), " by ",
+                   clients_.NameOf(loss.connection), " ", loss.cause, ", and was never resumed"),
+      {CallEvidence(loss.call)}};
   if (const ModelStore::Change* const missed = FirstChange(keys, loss.known, store_.revision())) {
     absl::StrAppend(&hint.text, "; it missed the change of ", Quoted(missed->key), " at revision ",
                     missed->id.revision.value);

@@ -53,9 +53,7 @@ CommandRunner::CommandRunner(const ServeCommand& command, HuntOptions* hunt)
     : command_(command),
       hunt_(*hunt),
       healthy_(WithoutFaults(GivenPlan(command))),
-      live_(LiveOptionsOf(command)) {
-  live_.timeout = command.timeout.value_or(kFirstRunTimeout);
-  live_.captures = true;
+      timeout_(command.timeout.value_or(kFirstRunTimeout)) {
   if (command.uses_stand_in) {
     stand_in_.emplace();
   }
@@ -71,13 +69,18 @@ CommandRunner::CommandRunner(const ServeCommand& command, HuntOptions* hunt)
   }
 }
 
+Duration CommandRunner::outage_max() const { return PlanOptionsOf(command_).outage_max; }
+
 LiveResult CommandRunner::Run(const Plan& plan) const {
   try {
     if (uses_private_networks_ && !has_private_network_) {
       EnterPrivateNetwork();
       has_private_network_ = true;
     }
-    return stand_in_ ? stand_in_->Run(plan, live_) : RunLive(plan, live_);
+    LiveOptions live = LiveOptionsOf(command_);
+    live.timeout = timeout_;
+    live.captures = true;
+    return stand_in_ ? stand_in_->Run(plan, live) : RunLive(plan, live);
   } catch (const std::exception& exception) {
     return {.run = {.failure = Failure{kCrash, exception.what()}}};
   }
@@ -122,8 +125,8 @@ ProgramProfile CommandRunner::RunHealthy() {
     throw std::runtime_error(outcome.answer.empty() ? ResultOf(outcome).failure.value().text
                                                     : outcome.answer);
   }
-  live_.timeout = command_.timeout.value_or(
-      Seconds(60 + (watch.Elapsed() * 10 + PlanOptionsOf(command_).outage_max).ns / Seconds(1).ns));
+  timeout_ = command_.timeout.value_or(
+      Seconds(60 + (watch.Elapsed() * 10 + outage_max()).ns / Seconds(1).ns));
   return ReadProfile(outcomes.front().answer);
 }
 

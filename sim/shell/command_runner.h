@@ -27,7 +27,8 @@ class CommandRunner {
   // Runs the command without faults, and derives the timeout of later runs. Throws std::runtime_error unless it passes
   // and makes a call.
   ProgramProfile RunHealthy();
-  Duration timeout() const { return *live_.timeout; }
+  Duration timeout() const { return timeout_; }
+  Duration outage_max() const;
 
   // Runs the command once. REQUIRES: this is a worker process.
   LiveResult RunInWorker(const Faults& faults) const;
@@ -44,7 +45,7 @@ class CommandRunner {
   const ServeCommand& command_;
   const HuntOptions& hunt_;
   const Plan healthy_;
-  LiveOptions live_;
+  Duration timeout_;
   std::optional<StandIn> stand_in_;
   bool uses_private_networks_ = false;
   mutable bool has_private_network_ = false;  // in a worker

@@ -17,6 +17,7 @@ using Faults = CommandRunner::Faults;
 constexpr std::size_t kAttemptsPerSet = 3;
 constexpr std::size_t kRatingRuns = 10;
 constexpr std::size_t kPairsMax = 30;
+constexpr std::size_t kRunsPerVariant = 5;
 
 bool HasHint(const Failure& failure) { return absl::StrContains(failure.text, "\nhint: "); }
 
@@ -66,6 +67,23 @@ std::vector<Faults> WithoutOne(const Faults& faults) {
   return sets;
 }
 
+// A fault often repeats badly because it races with the program's start, or ends too soon.
+std::vector<Faults> VariantsOf(const Faults& faults, Duration outage_max) {
+  std::vector<Faults> sets;
+  if (faults.empty() || !faults.front().request.has_value()) {
+    return sets;
+  }
+  for (const std::uint64_t later : {1U, 3U}) {
+    if (std::optional<RequestTrigger>& trigger = sets.emplace_back(faults).front().request) {
+      trigger->nth += later;
+    }
+  }
+  if (const Duration lasts = faults.front().lasts; lasts != Duration() && lasts < outage_max) {
+    sets.emplace_back(faults).front().lasts = std::min(lasts * 3, outage_max);
+  }
+  return sets;
+}
+
 class FaultShrinker {
  public:
   FaultShrinker(const CommandRunner& runner, const Faults& faults, const Failure& failure,
@@ -82,6 +100,9 @@ class FaultShrinker {
       }
     }
     Rate();
+    if (result_.failures + 1 < result_.runs) {
+      TakeReliableVariant();
+    }
     result_.is_complete = HasTime();
     return std::move(result_);
   }
@@ -112,6 +133,29 @@ class FaultShrinker {
     };
     runner_.RunAll(attempts, done, [this] { return HasTime(); });
     return has_found;
+  }
+
+  void TakeReliableVariant() {
+    const std::vector<Faults> variants = VariantsOf(result_.faults, runner_.outage_max());
+    std::vector<Faults> attempts;
+    for (const Faults& variant : variants) {
+      attempts.insert(attempts.end(), kRunsPerVariant, variant);
+    }
+    std::vector<std::size_t> failures(variants.size());
+    const auto done = [&](std::size_t index, const LiveResult& result) {
+      return !FailsAlike(result) || ++failures[index / kRunsPerVariant] < kRunsPerVariant;
+    };
+    runner_.RunAll(attempts, done, [this] { return HasTime(); });
+    const auto reliable = std::ranges::find(failures, kRunsPerVariant);
+    if (reliable == failures.end()) {
+      return;
+    }
+    ShrunkFaults before = std::exchange(
+        result_, {.faults = variants[static_cast<std::size_t>(reliable - failures.begin())]});
+    Rate();
+    if (result_.failures <= before.failures) {
+      result_ = std::move(before);
+    }
   }
 
   void Rate() {

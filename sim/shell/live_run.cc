@@ -11,6 +11,7 @@
 #include <cstring>
 #include <memory>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -222,9 +223,16 @@ class LiveRun {
   }
 
   void Feed(const ProgramInput& input) {
-    world_->RunUntil(input.at);
+    while (world_->next_event_time() <= input.at) {
+      Step();
+    }
     revisions_.push_back(CommittedRevision());
     world_->Handle(input);
+  }
+
+  void Step() {
+    ports_.NoticeStops();
+    world_->Step();
   }
 
   void Apply(const ShellFault& fault) {
@@ -234,15 +242,15 @@ class LiveRun {
       }
     } else if (!inputs().empty()) {
       restore_ = fault.fault;
+      const std::uint64_t now = CommittedRevision().value;
+      backup_ = {now - std::min(now - 1, static_cast<std::uint64_t>(fault.fault.amount))};
     }
   }
 
   // Ends the recording at the moment of the backup.
   void DropInputsFor(const Fault& restore) {
-    const std::uint64_t now = CommittedRevision().value;
-    const Revision backup{now - std::min(now - 1, static_cast<std::uint64_t>(restore.amount))};
     std::size_t first = inputs().size() - 1;
-    while (first > 0 && revisions_[first] > backup &&
+    while (first > 0 && revisions_[first] > backup_ &&
            inputs()[first - 1].kind != ProgramInput::Kind::kRestore) {
       --first;
     }
@@ -256,7 +264,7 @@ class LiveRun {
     origin_ = origin_ + advance;
     for (const SimTime until = PacedTime() + kLookAhead;
          !has_exited_ && world_->next_event_time() <= until;) {
-      world_->Step();
+      Step();
     }
     ports_.Update();
     CopyLog();
@@ -282,7 +290,13 @@ class LiveRun {
     } else {
       error = "expected a duration such as 61s, of at most 24h, not '" + argument + "'";
     }
-    CatchUp(kFaultEffectTime);
+    if (verb == "advance") {
+      CatchUp(kFaultEffectTime);
+    } else {  // advancing the clock instead would expire leases before their TTL
+      CatchUp();
+      std::this_thread::sleep_for(std::chrono::nanoseconds(kFaultEffectTime.ns));
+      CatchUp();
+    }
     respond(error);
   }
 
@@ -357,7 +371,8 @@ class LiveRun {
   std::optional<Stopwatch> lifetime_;  // since the ports were first open
   SimTime batch_time_;  // inputs that arrive together share a time, so that the members batch them
   std::vector<Revision> revisions_;  // the committed one at each input
-  std::optional<Fault> restore_;
+  std::optional<Fault> restore_;     // it has begun, and returns the cluster to `backup_`
+  Revision backup_;
   std::size_t copied_lines_ = 0;
   std::optional<Duration> stop_at_;
   bool has_exited_ = false;

@@ -64,7 +64,14 @@ void MemberPorts::Detach() {
   world_ = nullptr;
 }
 
+void MemberPorts::NoticeStops() {
+  for (std::size_t i = 0; world_ != nullptr && i < members_.size(); ++i) {
+    members_[i].is_stopping |= world_->nodes()[i]->is_stopping();
+  }
+}
+
 void MemberPorts::Update() {
+  NoticeStops();
   for (NodeId id{1}; id.value <= members_.size(); id = id.Next()) {
     Update(id, members_[id.value - 1]);
   }
@@ -72,8 +79,13 @@ void MemberPorts::Update() {
 
 void MemberPorts::Update(NodeId id, Member& member) {
   const SimNode& node = world_->node(id);
+  if (member.is_stopping) {  // etcd ends its remaining calls only by closing their connections
+    std::erase_if(member.outputs, [](const ProgramOutput& output) {
+      return output.end && output.end->code == absl::StatusCode::kUnavailable;
+    });
+  }
   if (member.front != nullptr && node.restart_count() != member.restart_count) {
-    if (member.is_draining || node.exits_voluntarily()) {
+    if (member.is_stopping) {
       member.front->Send(std::exchange(member.outputs, {}));
       member.front->Drain(kDrainGrace);
     }
@@ -88,7 +100,7 @@ void MemberPorts::Update(NodeId id, Member& member) {
   }
   if (member.front != nullptr) {
     member.front->wire().SetSilent(node.paused() || !cut_offs_.empty());
-    if (node.is_stopping() && !std::exchange(member.is_draining, true)) {
+    if (member.is_stopping) {
       member.front->Drain({});
     }
     if (!member.outputs.empty()) {
@@ -104,7 +116,7 @@ void MemberPorts::Open(NodeId id, Member& member, const RpcPort& port) {
         [this, input = std::move(input)]() mutable { callbacks_.handle(std::move(input)); });
   };
   member.restart_count = world_->node(id).restart_count();
-  member.is_draining = false;
+  member.is_stopping = false;
   member.front = std::make_unique<Front>(std::exchange(member.listeners, {}), port.methods(),
                                          Front::Options{id, &last_call_, &last_connection_, submit,
                                                         [this, id] { return Sample(id); }});

@@ -46,6 +46,8 @@ class MemberPorts {
 
   // Follows the state of the members, and sends their output.
   void Update();
+  // Call it before each event, since a graceful stop may be over before the next Update().
+  void NoticeStops();
   // Cancels the unary calls whose clients have left. Call it regularly.
   void PollCancellations();
   // Returns false if the fault has found no process to pause.
@@ -58,7 +60,7 @@ class MemberPorts {
     std::vector<std::unique_ptr<server::Listener>> listeners;
     std::unique_ptr<Front> front;
     std::uint32_t restart_count = 0;  // identifies the process behind `front`
-    bool is_draining = false;
+    bool is_stopping = false;
     std::vector<ProgramOutput> outputs;
   };
 

@@ -1,14 +1,18 @@
 #include "sim/shell/private_network.h"
 
 #include <net/if.h>
+#include <net/route.h>
+#include <netinet/in.h>
 #include <sched.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <bit>
 #include <cerrno>
 #include <csignal>
+#include <cstdint>
 #include <fstream>
 #include <string>
 #include <system_error>
@@ -17,6 +21,8 @@
 
 namespace lockstep::sim {
 namespace {
+
+constexpr std::uint32_t kOwnAddress = 0xC0000202;  // 192.0.2.2, which RFC 5737 reserves
 
 bool WriteSetting(const char* path, const std::string& text) {
   return static_cast<bool>(std::ofstream(path) << text << std::flush);
@@ -30,11 +36,39 @@ bool EnterUserNamespaceAndNetwork() {
          WriteSetting("/proc/self/gid_map", group);
 }
 
+sockaddr Ipv4(std::uint32_t address) {
+  return std::bit_cast<sockaddr>(sockaddr_in{.sin_family = AF_INET, .sin_addr = {htonl(address)}});
+}
+
+bool AddRoute(int handle, std::uint32_t network, std::uint32_t mask, bool rejects) {
+  std::string device = "lo";
+  rtentry route{};
+  route.rt_dst = Ipv4(network);
+  route.rt_genmask = Ipv4(mask);
+  route.rt_flags = RTF_UP | (rejects ? RTF_REJECT : 0);
+  route.rt_dev = rejects ? nullptr : device.data();
+  return ioctl(handle, SIOCADDRT, &route) == 0;
+}
+
+// Servers such as kube-apiserver take their own address from the default route, and do not start without one.
+bool AddDefaultRoute(int handle) {
+  ifreq address{.ifr_ifrn = {"lo:1"}, .ifr_ifru = {.ifru_addr = Ipv4(kOwnAddress)}};
+  ifreq mask{.ifr_ifrn = {"lo:1"}, .ifr_ifru = {.ifru_netmask = Ipv4(~0U)}};
+  bool succeeded = ioctl(handle, SIOCSIFADDR, &address) == 0 &&
+                   ioctl(handle, SIOCSIFNETMASK, &mask) == 0 &&
+                   AddRoute(handle, 0, 0, /*rejects=*/false);
+  // These take precedence for all other hosts, so that a connection fails instead of hanging.
+  for (std::uint32_t network = 1U << 31; succeeded && network >= 1U << 24; network >>= 1) {
+    succeeded = AddRoute(handle, network, ~(network - 1), /*rejects=*/true);
+  }
+  return succeeded;
+}
+
 bool StartLoopback() {
   ifreq request{.ifr_ifrn = {"lo"},
                 .ifr_ifru = {.ifru_flags = IFF_UP | IFF_LOOPBACK | IFF_RUNNING}};
   const int handle = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  const bool is_up = ioctl(handle, SIOCSIFFLAGS, &request) == 0;
+  const bool is_up = ioctl(handle, SIOCSIFFLAGS, &request) == 0 && AddDefaultRoute(handle);
   close(handle);
   return is_up;
 }

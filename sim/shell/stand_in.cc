@@ -93,7 +93,14 @@ LiveResult Merge(LiveResult command, const std::set<fs::path>& journals) {
   FaultCounts faults{};
   command.requests.clear();
   for (const fs::path& journal : journals) {
-    LiveResult cluster = Conclude(journal, command.recorded.recording.inputs.back().data);
+    std::string verdict = command.recorded.recording.inputs.back().data;
+    if (!verdict.empty() && journals.size() > 1) {
+      verdict.insert(
+          std::min(verdict.find('\n'), verdict.size()),
+          absl::StrCat("\nnote: this describes cluster ", command.requests.size() + 1, " of the ",
+                       journals.size(), " that the command started, each without data"));
+    }
+    LiveResult cluster = Conclude(journal, verdict);
     std::ranges::transform(faults, cluster.run.faults, faults.begin(), std::plus());
     command.calls += cluster.calls;
     command.requests.push_back(std::move(cluster.requests.at(0)));

@@ -40,7 +40,7 @@ std::string FailedTestIn(const std::string& line) {
       {"not ok ", std::regex(R"(^ *not ok \d+ (?:- )?([^#]*[^# ])$)")},       // TAP, node --test
       {"FAILED", std::regex(R"(^(?:test (\S+) \.\.\.|(\S+ > .+)) FAILED)")},  // cargo, Gradle
       {"FAIL",
-       std::regex(R"(^(?:\[  FAILED  \] (\S+\.\S+)| *\[FAIL\] (.+)))")},  // GoogleTest, Ginkgo
+       std::regex(R"(^(?:\[  FAILED  \] (\S+\.\S+)| *\[FAIL\] (.*\S)))")},  // GoogleTest, Ginkgo
       {"<<< ", std::regex(R"(^\[ERROR\] (\S+) +(?:-- )?Time elapsed.*<<< )")},  // Maven
       {"● ", std::regex("^ *● (?!Console)(.+)")},                               // Jest
   }};
@@ -73,9 +73,13 @@ std::string WithOutput(std::string verdict, const std::string& output) {
   if (test != lines.end()) {
     absl::StrAppend(&verdict, kFirstFailedTest, Printable(FailedTestIn(*test)));
   }
-  if (test < last_lines) {
-    AppendLines(test, test + std::min(kTestLinesShown, last_lines - test), &verdict);
-    verdict += last_lines - test > kTestLinesShown ? "\n| ..." : "";
+  // Ginkgo and pytest print the message long before they name the test.
+  const auto message = std::find_if(lines.begin(), test, [](const std::string& line) {
+    return line.starts_with("  [FAILED] ") || line.starts_with("E   ");
+  });
+  if (message < last_lines) {
+    AppendLines(message, message + std::min(kTestLinesShown, last_lines - message), &verdict);
+    verdict += last_lines - message > kTestLinesShown ? "\n| ..." : "";
   }
   AppendLines(last_lines, lines.end(), &verdict);
   return verdict;

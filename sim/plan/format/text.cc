@@ -318,8 +318,8 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
     return "it cannot last forever";
   }
   if (fault.kind == FaultKind::kNewMember &&
-      (plan.settings.nodes < 3 || plan.settings.repair == 0 || fault.lasts == kForever)) {
-    return "it needs at least three members, the setting repair, and an end";
+      (plan.settings.nodes < 3 || plan.settings.repair == 0)) {
+    return "it needs at least three members, and the setting repair";
   }
   const bool is_called = fault.node == kCalledMember && fault.request.has_value();
   if (row.node && fault.node != kCurrentLeader && !is_called && !IsNode(plan, fault.node)) {

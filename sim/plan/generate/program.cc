@@ -267,7 +267,16 @@ Plan HealthyProgramPlan(std::int64_t nodes) {
 std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramPlanOptions& options) {
   Random random = Random(seed).Child(1);
   const auto requests = static_cast<std::uint64_t>(Pick(random, {3, 3, 10, 10, 30}));
-  return DrawProgramFaults(seed, AssumedProfile(requests, options.prefix), options);
+  ProgramProfile profile = AssumedProfile(requests, options.prefix);
+  std::vector<Fault> faults = DrawProgramFaults(seed, profile, options);
+  // The program may make no other request than writes, and should still meet a fault.
+  if (!faults.empty() && faults.front().request.value().kind != RequestKind::kWrite) {
+    std::erase_if(profile.sites,
+                  [](const CallSite& site) { return site.kind != RequestKind::kWrite; });
+    const std::vector<Fault> at_writes = DrawProgramFaults(seed, profile, options);
+    faults.insert(faults.end(), at_writes.begin(), at_writes.begin() + (at_writes.empty() ? 0 : 1));
+  }
+  return faults;
 }
 
 std::vector<Fault> SingleFaults(const ProgramProfile& profile, const ProgramPlanOptions& options) {

@@ -1,11 +1,12 @@
 """What a client observes of each fault. Faults last until `heal` or `advance`, so no test depends on real time."""
 
 import json
+import re
 
 import grpc  # type: ignore[import]
 import pytest
 
-from harness import auth, b64, ok
+from harness import auth, b64, ok, run, wait
 from harness.rpc import Client
 
 pytest_plugins = ['serve_fixtures']
@@ -27,13 +28,37 @@ def test_lost_message(serve, fault, contents):
 
 @pytest.mark.parametrize('trigger, index', [
     ('on=write', 1), ('on=write nth=3', 4), ('on=write nth=2 prefix=/a/', 4), (r'on=write prefix=/b\040', 3),
-    ('on=read nth=2', 5), ('on=lease', 2), ('on=request nth=4', 3), ('on=request prefix=/c', None)])
+    ('on=read nth=2', 5), ('on=lease', 2), ('on=request nth=4', 3), ('on=request prefix=/c', None),
+    ('on=KV.Txn', 5), ('on=Lease.LeaseGrant', 2), ('on=request key=/*/1 nth=3', 4), ('on=KV.Put key=/a', None),
+    ('on=request after=crash', None)])
 def test_trigger(serve, trigger, index):
     client = Client(serve('--fault', f'lose-request {trigger}')[2], wait=False)
     errors = [client.error('Range', key=b'/a/1'), client.error('Put', key=b'/a/1'), client.error('LeaseGrant', TTL=60),
               client.error('Put', key=b'/b 1'), client.error('DeleteRange', key=b'/a/1'),
               client.error('Txn', success=[{'request_range': {'key': b'/a/1'}}])]
     assert errors == [TIMED_OUT if each == index else '' for each in range(6)]
+
+
+def test_fault_after_another_counts_from_there(serve):
+    member = serve('--fault', 'lose-request key=b after=lose-response nth=2', '--fault', 'lose-response nth=3')[1]
+    assert ['code' in member.try_put('b') for _ in range(6)] == [False, False, True, False, True, False]
+
+
+def test_fault_of_the_called_member(serve):
+    cluster = serve('--fault', 'crash node=called for=forever')
+    cluster[2].send('kv/put', KEY)
+    wait('the crash', lambda: [member.is_listening() for member in cluster] == [True, False, True])
+
+
+@pytest.mark.parametrize('fault, contents', [('lose-response', {'k': ''}), ('lose-request', {})])
+def test_lost_message_fails_when_the_fault_ends(serve, fault, contents):
+    cluster = serve('--fault', f'{fault} for=forever')
+    call = Client(cluster[1], wait=False).method('Put').future({'key': b'k'})
+    cluster[1].wait_log('fault: ')
+    cluster.control('advance', '5s')
+    assert cluster[1].contents() == contents and not call.done()
+    cluster.control('heal')
+    assert call.exception().details() == TIMED_OUT
 
 
 def test_generated_faults_repeat_and_obey_prefix(serve):
@@ -83,6 +108,61 @@ def test_expire_lease_takes_that_of_the_oldest_key(serve):
     for key, lease in ('old', 2), ('new', 1):
         member.put(key, lease=member.call('lease/grant', {'ID': lease, 'TTL': 600})['ID'])
     assert member.contents() == {'new': 'v'}
+
+
+def test_lease_without_keep_alives_lives_for_its_ttl(serve):
+    cluster = serve('--fault', 'withhold-keep-alives for=forever on=Lease.LeaseKeepAlive key=new')
+    member = cluster[1]
+    for key, lease in ('old', 1), ('new', 2):
+        member.put(key, lease=member.call('lease/grant', {'ID': lease, 'TTL': 600})['ID'])
+    renewal = member.send('lease/keepalive', {'ID': 2})
+    member.wait_log('fault: ')
+    cluster.control('advance', '400s')
+    assert member.call('lease/keepalive', {'ID': 1})['result']['TTL'] == '600'
+    later = member.send('lease/keepalive', {'ID': 2})
+    assert list(member.contents()) == ['new', 'old']
+    cluster.control('advance', '201s')
+    assert list(member.contents()) == ['old']
+    assert ['TTL' in json.load(each.getresponse())['result'] for each in (renewal, later)] == [False, False]
+
+
+def test_revoke_lease_takes_that_of_the_request(serve):
+    member = serve('--fault', 'revoke-lease on=Lease.LeaseKeepAlive')[1]
+    for key, lease in ('old', 1), ('new', 2):
+        member.put(key, lease=member.call('lease/grant', {'ID': lease, 'TTL': 600})['ID'])
+    member.call('lease/keepalive', {'ID': 2})
+    wait('the revocation', lambda: list(member.contents()) == ['old'])
+
+
+def test_restore_goes_back_and_replays(serve, tmp_path):
+    cluster = serve('--record', tmp_path / 'plan')
+
+    def restore(revisions):
+        cluster.inject(f'restore-backup for=forever revisions={revisions}')
+        assert not any(member.is_listening() for member in cluster)
+        cluster.control('heal')
+        cluster.control('advance', '5s')
+        return ''.join(cluster[1].contents())
+    assert [cluster[1].put(key) for key in 'abcde'] == [2, 3, 4, 5, 6]
+    assert restore(2) == 'abc' and cluster[2].put('f') == 5
+    assert restore(100) == 'abc'
+    (trace_hash, replay), = re.findall(r'trace hash (\w+); to replay: (.*)', cluster.finish())
+    assert f'trace hash  {trace_hash}' in run('sh', '-c', replay).stdout
+
+
+def test_each_member_can_be_replaced(serve):
+    cluster = serve()
+    cluster[1].put('k')
+    for number in 1, 2, 3:
+        cluster.inject(f'new-member node={number} for=1')
+        cluster.control('advance', '60s')
+    assert sorted(each['ID'] for each in cluster[1].call('cluster/member/list')['members']) == ['4', '5', '6']
+    assert [member.contents() for member in cluster] == [{'k': 'v'}] * 3
+
+
+def test_program_cannot_add_a_member(serve):
+    request = {'peerURLs': ['http://127.0.0.1:1'], 'isLearner': True}
+    assert 'cannot add members' in serve()[1].try_call('cluster/member/add', request)['message']
 
 
 def test_stale_read(serve):

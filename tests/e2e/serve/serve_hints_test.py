@@ -73,6 +73,44 @@ class Program:
             'success': [{'request_delete_range': {'key': b64(key[1:])}} if key[0] == '-' else put_op(b64(key), '')
                         for key in keys]})
 
+    def rival(self):
+        """Another client acquires the lock."""
+        lease = self.client('LeaseGrant', TTL=600).ID
+        key = 'lock' if self.lock_key == b64('lock') else 'lock/1'
+        self.client('Txn', compare=[{'key': key.encode(), 'target': 'CREATE', 'create_revision': 0}],
+                    success=[put_op(key.encode(), b'', lease=lease)])
+
+    def register(self, key):
+        self.lease = self.member.call('lease/grant', {'TTL': 60})['ID']
+        self.put_leased(key)
+
+    def put_leased(self, key):
+        self.member.try_call('kv/put', {'key': b64(key), 'lease': self.lease})
+
+    def renew(self):
+        self.member.call('lease/keepalive', {'ID': self.lease})
+
+    def compact(self, revision):
+        self.member.call('kv/compaction', {'revision': revision})
+
+    def read_at(self, key, revision):
+        self.member.try_call('kv/range', {'key': b64(key), 'revision': revision})
+
+    def fail_to_watch(self, key):
+        self.inject('lose-request on=watch')
+        assert b'is closing' in self.member.send('watch', {'create_request': {'key': b64(key)}}).getresponse().read()
+
+    def close_watch(self):
+        self.streams.pop().close()
+        wait('the cancellation', lambda: re.search(r'"Canceled",grpc_method="Watch"[^}]*} 1',
+                                                   str(self.member.request('GET', '/metrics').body)))
+
+    def await_cancel(self):
+        assert json.loads(self.streams[-1].readline())['result']['canceled']
+
+    def advance(self, time):
+        self.cluster.control('advance', time)
+
     def revoke(self):
         self.member.call('lease/revoke', {'ID': self.lease})
 
@@ -111,17 +149,20 @@ GAP = 'watch k; inject break-watch for=0; put k'
     (f'{GAP}; read a z; watch k 3', ''),
     (f'{GAP}2; watch k', ''),
     ('read k; put k; watch k 2', ''),
-    ('lock; expire; put k', 'unfenced write: .*"lock" expired at revision 3.*"k" at revision 4.*'),
-    ('lock lock/lock; expire; put k', 'unfenced write: .*'),
-    ('lock election/campaign; inject expire-lease for=0 on=write; put k', 'unfenced write: .*'),
-    ('lock; fenced -job; expire; put k', 'unfenced write: .*'),
-    ('lock; expire; fenced k', ''),
-    ('lock; put k; expire', ''),
-    ('lock; expire; lock; put k', ''),
-    ('lock; revoke; put k', ''),
-    ('lock; delete lock; expire; put k', ''),
-    ('lock; fenced result -lock; revoke; put k', ''),
-    ('lock; expire; grpc_put k a; grpc_put k b', ''),
+    ('lock; expire; rival; put k', 'unfenced write: .*"lock" expired at revision 3.*"k" at revision 5.*'),
+    ('lock lock/lock; expire; rival; put k', 'unfenced write: .*'),
+    ('lock election/campaign; rival; inject expire-lease for=0 on=write; put k', 'unfenced write: .*'),
+    ('lock; fenced -job; expire; rival; put k', 'unfenced write: .*'),
+    ('lock; expire; put k', ''),
+    ('lock; expire; rival; fenced k', ''),
+    ('lock; put k; expire; rival', ''),
+    ('lock; expire; lock; put k; expire; rival', ''),
+    ('lock; revoke; rival; put k', ''),
+    ('lock; delete lock; expire; rival; put k', ''),
+    ('lock; fenced result -lock; revoke; rival; put k', ''),
+    ('lock; expire; rival; grpc_put k a; grpc_put k b', ''),
+    ('register s/1; renew; expire; renew; renew; renew', ''),
+    (GAP, ''),
 ])
 def test_hint(serve, steps, hint):
     assert re.fullmatch(hint, hints(serve('--fail-on-hints'), steps, code=1 if hint else 0))
@@ -136,11 +177,44 @@ def test_read_next_to_a_watch_without_fail_on_hints(serve, steps, hint):
     wait(f'the hint {hint!r}', lambda: re.fullmatch(hint, hints(serve(), steps)), timeout=20)
 
 
+COMPACTED = 'put k; put k; compact 3'
+
+
+@pytest.mark.parametrize('steps, hint', [
+    ('register s/1; expire; renew; renew; renew', 'stuck client: .* repeats Lease.LeaseKeepAlive .* 2 times.*\nlost .*'),
+    ('register s/1; expire; renew; renew', 'lost registration: .*'),
+    ('register s/1; expire' + '; put_leased s/1' * 3, 'stuck client: .* repeats KV.Put with lease .*expired.*'),
+    (COMPACTED + '; read_at k 2' * 3, 'stuck client: .* repeats KV.Range with revision 2, which is compacted.*'),
+    (COMPACTED + '; watch k 2; await_cancel' * 3, 'lost watch: .*\nstuck client: .* Watch.Watch with revision 2.*'),
+    (f'{COMPACTED}; watch k 2; await_cancel', 'lost watch: .* canceled by a compaction.*"k" at revision 2'),
+    (GAP, 'lost watch: .* failed with "transport is closing".*"k" at revision 2'),
+    ('watch k; inject reset-connections; put k', 'lost watch: .* failed with "connection reset".*'),
+    ('fail_to_watch k; put k', 'lost watch: .* failed with "transport is closing".*'),
+    ('fail_to_watch k; fail_to_watch k; watch k; put k', ''),
+    (f'watch k; {GAP}; watch k 2', 'lost watch: .*'),
+    (f'{GAP}; watch k 2', ''),
+    (f'{GAP}; delete k', ''),
+    (f'watch k; {GAP}; watch k 2; close_watch; watch k 2', 'lost watch: .*'),
+    ('register s/1; renew; expire', 'lost registration: "s/1" of client 0 expired .* revision 3.* put again'),
+    ('register s/1; renew; expire; inject lose-request; register s/2', 'lost registration: .*KV.Put failed with .*'),
+    ('register s/1; renew; expire; register s/2', ''),
+    ('register s/1; renew; revoke', ''),
+    ('register s/1; renew; delete s/1; expire', ''),
+    ('register s/1; expire', ''),
+    ('read k; put k; advance 2s; watch k', 'watch gap: .*the read before it.*'),
+    ('lock; expire; put k', 'unfenced write: .*'),
+])
+def test_hint_after_a_failure(serve, steps, hint):
+    cluster = serve('--', 'sh', '-c', 'env | grep ^LOCKSTEP_; exec sleep 600')
+    assert re.fullmatch(hint, hints(cluster, steps, code=143))
+
+
 @pytest.mark.parametrize('steps, note', [
     (f'{LOSE}; put k a', 'a write of "k" failed .* took effect at revision 2'),
     ('inject lose-request; put k a', ''),
     ('lock; expire', '"lock" expired with its lease at revision 3'),
     ('lock; delete lock; expire', ''),
+    ('watch k 9', 'a watch of .* asked for revision 9 while the cluster was at revision 1.*'),
     ('stale_read k', 'a serializable read .* was stale: .* at revision 2'),
 ])
 def test_note_after_a_failure(serve, steps, note):

@@ -52,7 +52,7 @@ def test_recording_replays_to_the_same_trace_hash(serve, tmp_path):
 
 
 def test_hunt_finds_shrinks_and_saves(hunt, sim, tmp_path):
-    output = hunt(FRAGILE, '--out', 'found', '--nodes', 1, '--prefix', 'k').stdout
+    output = hunt(FRAGILE, '--out', 'found', '--nodes', 1, '--prefix', 'k', '--fault', 'lose-response nth=30').stdout
     assert 'shrunk to 1 fault,' in output and '| request timed out' in output
     for pattern, is_shrunk in (r'to repeat: (.*)', False), (r'shrunk to .*\n(.*)', True):
         command = re.findall(pattern, output)[0]
@@ -66,7 +66,7 @@ def test_hunt_finds_shrinks_and_saves(hunt, sim, tmp_path):
 
 @pytest.mark.parametrize('script, flags, code, message', [
     (f'{FRAGILE} || rmdir failed || ! mkdir failed', [], 1, 'shrunk to 1 fault,'),
-    (f'{FRAGILE} || ! mkdir failed', [], 1, 'not shrunk: when repeated, it failed in 0 of 12 runs'),
+    (f'{FRAGILE} || ! mkdir failed', [], 1, 'not shrunk: when repeated, it failed in 0 of 10 runs'),
     (FRAGILE, ['--keep-going', '--no-shrink', '--fault', 'lose-request'], 1, '0 passed, 3 failed'),
     (FRAGILE, ['--prefix', 'other'], 0, 'no request triggered one'),
     ('echo cause; exit 3', [], 2, 'even without faults, the command exited with code 3\n| cause'),
@@ -80,7 +80,7 @@ def test_verdict(hunt, script, flags, code, message):
 def test_json(hunt):
     summary = json.loads(hunt(FRAGILE, '--json').stdout)
     assert (summary['verdict'], summary['property'], summary['seed']) == ('failed', 'command', 1)
-    assert summary['faults']['lose-response'] > 1 and 'shrunk to 1 fault,' in summary['causes'][0]['explanation']
+    assert summary['faults']['lose-response'] == 1 and 'shrunk to 1 fault,' in summary['causes'][0]['explanation']
 
 
 def test_resume(hunt, tmp_path):

@@ -382,7 +382,7 @@ CASES = [
     Case('revoke-lease', ended_lease(is_held=False), real.revoke),
     Case('expire-lease for=forever on=write', ended_lease(is_held=True), real.revoke_and_hold_write, 1, CLIENTS),
     Case('restore-backup for=forever revisions=2', restored_backup, real.restore),
-    Case('new-member node={} for=100000', replaced_member, real.replace, 3, flags=('--strict-reconfig-check=false',)),
+    Case('new-member node={} for=forever', replaced_member, real.replace, 3, flags=('--strict-reconfig-check=false',)),
 ]
 
 

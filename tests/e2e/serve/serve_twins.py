@@ -176,7 +176,8 @@ def send(member, method, metadata=(), **request):
 
 def describe(error):
     """Returns 'CODE: text'. For a lost connection the client library chooses the text, by what it was doing then."""
-    is_lost = re.search('Socket closed|Connection reset by peer|Broken pipe', error.details())
+    # The last is the text of gRPC for Go, with which `break-watch` ends a stream whose connection stays open.
+    is_lost = re.search('Socket closed|Connection reset by peer|Broken pipe|transport is closing', error.details())
     return f'{error.code().name}: {"(connection lost)" if is_lost else error.details()}'
 
 

@@ -1,0 +1,174 @@
+// Key patterns, the profile of an external program, and the faults that are generated from it.
+
+#include <gtest/gtest.h>
+#include <rapidcheck/gtest.h>
+
+#include <algorithm>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "sim/faults/faults.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/generate/program.h"
+#include "sim/program/key_pattern.h"
+#include "sim/program/profile.h"
+
+namespace lockstep::sim {
+namespace {
+
+TEST(KeyPattern, ReplacesNumbersAndIds) {
+  EXPECT_EQ(PatternOfKey("/config/name"), "/config/name");
+  EXPECT_EQ(PatternOfKey("order/17/item/3"), "order/*/item/*");
+  EXPECT_EQ(PatternOfKey("svc/10.0.0.1:80"), "svc/*");
+  EXPECT_EQ(PatternOfKey("job-7c9e6679-abcd-40de"), "job-*");
+  EXPECT_EQ(PatternOfKey("a/\xff\x01"), "a/*");
+}
+
+TEST(KeyPattern, MatchesWholeKeys) {
+  EXPECT_TRUE(MatchesPattern("a/1/b/2", "a/*/b/*"));
+  EXPECT_TRUE(MatchesPattern("a/", "a/*"));
+  EXPECT_FALSE(MatchesPattern("a/1/c", "a/*/b"));
+  EXPECT_FALSE(MatchesPattern("ab", "a"));
+  EXPECT_FALSE(MatchesPattern("aba", "ab*ba"));
+}
+
+RC_GTEST_PROP(KeyPattern, MatchesItsKey, ()) {
+  const auto key = *rc::gen::scale(
+      3, rc::gen::container<std::string>(rc::gen::elementOf(std::string("az1/-*\xff"))));
+  RC_ASSERT(MatchesPattern(key, PatternOfKey(key)));
+}
+
+SeenRequest Seen(const std::string& method, RequestKind kind, const std::string& key,
+                 bool has_watch = false, bool has_lease = false) {
+  return {.info = {.method = method, .kind = kind, .key = key, .ranges = {{key, ""}}},
+          .timeout = Seconds(2),
+          .held = {true, has_watch, has_lease, false}};
+}
+
+// Puts three keys, then watches, grants a lease of `ttl` seconds, renews it, and puts nine more.
+ProgramProfile RegistryProfile(std::int64_t ttl = 5) {
+  std::vector<SeenRequest> requests;
+  for (int i = 1; i <= 12; ++i) {
+    requests.push_back(
+        Seen("KV.Put", RequestKind::kWrite, "svc/" + std::to_string(i), i > 3, i > 3));
+    if (i == 3) {
+      requests.push_back(Seen("Watch.Watch", RequestKind::kWatch, "svc/", true));
+      requests.push_back(Seen("Lease.LeaseGrant", RequestKind::kLease, "", true));
+      requests.back().info.ttl_seconds = ttl;
+      requests.push_back(Seen("Lease.LeaseKeepAlive", RequestKind::kLease, "svc/1", true, true));
+    }
+  }
+  return ProfileOf({requests}, "");
+}
+
+std::vector<std::string> DescribeKind(const std::vector<Fault>& faults, FaultKind kind) {
+  std::vector<std::string> texts;
+  for (const Fault& fault : faults) {
+    if (fault.kind == kind) {
+      texts.push_back(Describe(fault));
+    }
+  }
+  std::ranges::sort(texts);
+  return texts;
+}
+
+ProgramPlanOptions OptionsFor(FaultGroup group) { return {.kinds = GeneratedProgramFaults(group)}; }
+
+TEST(ProgramProfile, KeysWithRandomNamesShareASite) {
+  std::vector<SeenRequest> requests = {Seen("KV.Put", RequestKind::kWrite, "/config/name")};
+  for (char letter = 'g'; letter <= 'z'; ++letter) {
+    requests.push_back(Seen("KV.Put", RequestKind::kWrite, std::string("/users/") + letter));
+  }
+  const ProgramProfile profile = ProfileOf({requests}, "");
+  ASSERT_EQ(profile.sites.size(), 2U);
+  EXPECT_EQ(profile.sites[1].trigger.key, "/users/*");
+  EXPECT_EQ(profile.sites[1].Where(Precondition::kNone).last, 20U);
+  EXPECT_EQ(ProfileOf({requests}, "/c").sites.size(), 1U);
+}
+
+TEST(ProgramProfile, ManyDirectoriesKeepTheirOwnSites) {
+  std::vector<SeenRequest> requests;
+  for (char type = 'g'; type <= 'z'; ++type) {
+    for (char name = 'g'; name <= 'z'; ++name) {
+      requests.push_back(Seen("KV.Txn", RequestKind::kWrite,
+                              std::string("/registry/") + type + '/' + name + "/x"));
+    }
+  }
+  const ProgramProfile profile = ProfileOf({requests}, "");
+  ASSERT_EQ(profile.sites.size(), 20U);
+  EXPECT_EQ(profile.sites[0].trigger.key, "/registry/g/*");
+}
+
+TEST(ProgramProfile, SavedProfileGivesTheSameFaults) {
+  const ProgramPlanOptions options = OptionsFor(FaultGroup::kAll);
+  EXPECT_EQ(SingleFaults(ReadProfile(WriteProfile(RegistryProfile())), options),
+            SingleFaults(RegistryProfile(), options));
+  EXPECT_THROW(ReadProfile("{}"), std::runtime_error);
+}
+
+TEST(ProgramFaults, SinglesMeetEachCallWhereTheyHaveAnEffect) {
+  using Texts = std::vector<std::string>;
+  const std::vector<Fault> faults =
+      SingleFaults(RegistryProfile(), OptionsFor(FaultGroup::kDefault));
+  EXPECT_EQ(
+      DescribeKind(faults, FaultKind::kLoseResponse),
+      (Texts{"lose-response on=KV.Put key=svc/* nth=4", "lose-response on=Lease.LeaseGrant nth=1",
+             "lose-response on=Lease.LeaseKeepAlive key=svc/* nth=1",
+             "lose-response on=Watch.Watch key=svc/ nth=1"}));
+  EXPECT_EQ(DescribeKind(faults, FaultKind::kWithholdKeepAlives),
+            (Texts{"withhold-keep-alives for=7.000000 on=KV.Put key=svc/* nth=6",
+                   "withhold-keep-alives for=forever on=Lease.LeaseKeepAlive key=svc/* nth=1"}));
+  for (const FaultKind absent :
+       {FaultKind::kExpireToken, FaultKind::kExpireLease, FaultKind::kRevokeLease}) {
+    EXPECT_EQ(DescribeKind(faults, absent), Texts());
+  }
+  std::set<FaultKind> all;
+  std::set<FaultKind> early;
+  for (const Fault& fault : faults) {
+    all.insert(fault.kind);
+  }
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    early.insert(faults[i].kind);
+  }
+  EXPECT_EQ(early, all);
+}
+
+TEST(ProgramFaults, OutageOutlastsTheTtlUpToTheMaximum) {
+  for (const auto& [ttl, seconds] : {std::pair(1, 6), {10, 12}, {60, 15}}) {
+    const ProgramProfile profile = RegistryProfile(ttl);
+    EXPECT_EQ(SingleFaults(profile, {.kinds = {FaultKind::kCutOff}}).front().lasts,
+              Seconds(seconds));
+  }
+}
+
+TEST(ProgramFaults, SeedsAreValidAndEndQuietly) {
+  const ProgramProfile profile = RegistryProfile();
+  int singles = 0;
+  int recoveries = 0;
+  for (std::uint64_t seed = 1; seed <= 600; ++seed) {
+    ProgramPlanOptions options = OptionsFor(FaultGroup::kAll);
+    options.nodes = 1 + static_cast<std::int64_t>(seed % 3);
+    Plan plan = HealthyProgramPlan(options.nodes);
+    plan.faults = DrawProgramFaults(seed, profile, options);
+    ASSERT_FALSE(plan.faults.empty());
+    singles += plan.faults.size() == 1 ? 1 : 0;
+    recoveries += plan.faults.back().request.value().after.has_value() ? 1 : 0;
+    for (const Fault& fault : plan.faults) {
+      EXPECT_LE(fault.request.value().nth, 9U) << seed;
+      EXPECT_TRUE(fault.lasts <= options.outage_max || fault.kind == FaultKind::kWithholdKeepAlives)
+          << seed;
+    }
+    const std::vector<Fault> blind = DrawProgramFaults(seed, options);
+    plan.faults.insert(plan.faults.end(), blind.begin(), blind.end());
+    std::string error;
+    EXPECT_EQ(ReadPlan(WritePlan(plan), &error).value_or(Plan()).faults, plan.faults)
+        << seed << error;
+  }
+  EXPECT_GT(singles, 200);
+  EXPECT_GT(recoveries, 150);
+}
+
+}  // namespace
+}  // namespace lockstep::sim
