@@ -69,7 +69,7 @@ CommandRunner::CommandRunner(const ServeCommand& command, HuntOptions* hunt)
   }
 }
 
-Duration CommandRunner::outage_max() const { return PlanOptionsOf(command_).outage_max; }
+ProgramPlanOptions CommandRunner::plan_options() const { return PlanOptionsOf(command_); }
 
 LiveResult CommandRunner::Run(const Plan& plan) const {
   try {
@@ -126,7 +126,7 @@ ProgramProfile CommandRunner::RunHealthy() {
                                                     : outcome.answer);
   }
   timeout_ = command_.timeout.value_or(
-      Seconds(60 + (watch.Elapsed() * 10 + outage_max()).ns / Seconds(1).ns));
+      Seconds(60 + (watch.Elapsed() * 10 + plan_options().outage_max).ns / Seconds(1).ns));
   return ReadProfile(outcomes.front().answer);
 }
 

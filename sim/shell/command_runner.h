@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "sim/cli/commands.h"
+#include "sim/plan/generate/program.h"
 #include "sim/program/profile.h"
 #include "sim/shell/live_run.h"
 #include "sim/shell/stand_in.h"
@@ -28,7 +29,7 @@ class CommandRunner {
   // and makes a call.
   ProgramProfile RunHealthy();
   Duration timeout() const { return timeout_; }
-  Duration outage_max() const;
+  ProgramPlanOptions plan_options() const;
 
   // Runs the command once. REQUIRES: this is a worker process.
   LiveResult RunInWorker(const Faults& faults) const;

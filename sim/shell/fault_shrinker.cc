@@ -67,8 +67,9 @@ std::vector<Faults> WithoutOne(const Faults& faults) {
   return sets;
 }
 
-// A fault often repeats badly because it races with the program's start, or ends too soon.
-std::vector<Faults> VariantsOf(const Faults& faults, Duration outage_max) {
+// A fault often repeats badly because it races with the program's start, ends too soon, or affects a member that the
+// client uses only sometimes.
+std::vector<Faults> VariantsOf(const Faults& faults, const ProgramPlanOptions& options) {
   std::vector<Faults> sets;
   if (faults.empty() || !faults.front().request.has_value()) {
     return sets;
@@ -78,8 +79,19 @@ std::vector<Faults> VariantsOf(const Faults& faults, Duration outage_max) {
       trigger->nth += later;
     }
   }
-  if (const Duration lasts = faults.front().lasts; lasts != Duration() && lasts < outage_max) {
-    sets.emplace_back(faults).front().lasts = std::min(lasts * 3, outage_max);
+  if (const Duration lasts = faults.front().lasts;
+      lasts != Duration() && lasts < options.outage_max) {
+    sets.emplace_back(faults).front().lasts = std::min(lasts * 3, options.outage_max);
+  }
+  const FaultRow& row = RowOf(faults.front().kind);
+  for (const FaultKind kind : {FaultKind::kCutOff, FaultKind::kCrashAll}) {
+    if ((row.node || row.kind == FaultKind::kSilenceConnection) && faults.size() == 1 &&
+        std::ranges::count(options.kinds, kind) != 0) {
+      sets.push_back({{.at = faults.front().at,
+                       .kind = kind,
+                       .lasts = faults.front().lasts,
+                       .request = faults.front().request}});
+    }
   }
   return sets;
 }
@@ -136,7 +148,7 @@ class FaultShrinker {
   }
 
   void TakeReliableVariant() {
-    const std::vector<Faults> variants = VariantsOf(result_.faults, runner_.outage_max());
+    const std::vector<Faults> variants = VariantsOf(result_.faults, runner_.plan_options());
     std::vector<Faults> attempts;
     for (const Faults& variant : variants) {
       attempts.insert(attempts.end(), kRunsPerVariant, variant);

@@ -18,7 +18,7 @@ constexpr Duration kOutageMargin = Seconds(2);  // beyond a TTL or a timeout
 constexpr Duration kEtcdRequestTimeout = Seconds(7);
 constexpr std::size_t kRecoveryFaultsMax = 12;
 
-enum class OutageLength : std::uint8_t { kNone, kBrief, kShort, kLong };
+enum class OutageLength : std::uint8_t { kNone, kBrief, kShort, kLong, kLongest };
 enum class RecoveryRole : std::uint8_t {
   kNone,
   kForcesRecovery,    // the program must then watch, register or connect again
@@ -166,7 +166,7 @@ class ProgramFaultGenerator {
   Duration DurationOf(OutageLength length) const {
     const Duration outlasting = Seconds((profile_.longest_wait + kOutageMargin).ns / Seconds(1).ns);
     const std::array durations = {Duration(), kBriefOutage, kShortOutage,
-                                  std::max(outlasting, kLongOutageMin)};
+                                  std::max(outlasting, kLongOutageMin), options_.outage_max};
     return std::min(durations.at(static_cast<std::size_t>(length)), options_.outage_max);
   }
 
@@ -203,7 +203,8 @@ class ProgramFaultGenerator {
       fault.lasts = std::min(kEtcdRequestTimeout, options_.outage_max);
     } else if (choice.length != OutageLength::kNone &&
                choice.kind != FaultKind::kWithholdKeepAlives && random.Chance(1, 2)) {
-      fault.lasts = DurationOf(static_cast<OutageLength>(random.Between(1, 3)));
+      // The longest is for timeouts that no request shows, such as those of HTTP clients.
+      fault.lasts = DurationOf(static_cast<OutageLength>(random.Between(1, 4)));
     }
     return fault;
   }

@@ -176,8 +176,9 @@ def send(member, method, metadata=(), **request):
 
 def describe(error):
     """Returns 'CODE: text'. For a lost connection the client library chooses the text, by what it was doing then."""
-    # The last is the text of gRPC for Go, with which `break-watch` ends a stream whose connection stays open.
-    is_lost = re.search('Socket closed|Connection reset by peer|Broken pipe|transport is closing', error.details())
+    # Known differences: `break-watch` and `stop` end a stream with a status, where etcd's ends with its connection.
+    is_lost = re.search('Socket closed|Connection reset by peer|Broken pipe|transport is closing|node is shutting down',
+                        error.details())
     return f'{error.code().name}: {"(connection lost)" if is_lost else error.details()}'
 
 

@@ -147,6 +147,7 @@ TEST(ProgramFaults, SeedsAreValidAndEndQuietly) {
   const ProgramProfile profile = RegistryProfile();
   int singles = 0;
   int recoveries = 0;
+  Duration longest;
   for (std::uint64_t seed = 1; seed <= 600; ++seed) {
     ProgramPlanOptions options = OptionsFor(FaultGroup::kAll);
     options.nodes = 1 + static_cast<std::int64_t>(seed % 3);
@@ -156,6 +157,7 @@ TEST(ProgramFaults, SeedsAreValidAndEndQuietly) {
     singles += plan.faults.size() == 1 ? 1 : 0;
     recoveries += plan.faults.back().request.value().after.has_value() ? 1 : 0;
     for (const Fault& fault : plan.faults) {
+      longest = std::max(longest, fault.lasts == kForever ? Duration() : fault.lasts);
       EXPECT_LE(fault.request.value().nth, 9U) << seed;
       EXPECT_TRUE(fault.lasts <= options.outage_max || fault.kind == FaultKind::kWithholdKeepAlives)
           << seed;
@@ -166,6 +168,7 @@ TEST(ProgramFaults, SeedsAreValidAndEndQuietly) {
     EXPECT_EQ(ReadPlan(WritePlan(plan), &error).value_or(Plan()).faults, plan.faults)
         << seed << error;
   }
+  EXPECT_EQ(longest, ProgramPlanOptions().outage_max);
   EXPECT_GT(singles, 200);
   EXPECT_GT(recoveries, 150);
 }
