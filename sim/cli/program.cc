@@ -124,9 +124,7 @@ class ServeCommandLine {
         ->required();
     controls_[1]->add_option("TIME", words_, "A duration such as 61s")->required();
     for (CLI::App* const control : controls_) {
-      control->add_option("--url", url_, "URL of the control port")
-          ->envname("LOCKSTEP_SIM_URL")
-          ->required();
+      control->add_option("--url", url_, "URL of the control port")->envname("LOCKSTEP_SIM_URL");
     }
   }
 
@@ -174,6 +172,11 @@ class ServeCommandLine {
           "this program was built with --core-only, so it cannot serve external programs");
     }
     if (control != controls_.end()) {
+      if (url_.empty()) {
+        throw UsageError(
+            "--url or LOCKSTEP_SIM_URL is required; serve and hunt set it for their command, "
+            "except with --stand-in");
+      }
       shell->control(url_, (*control)->get_name(), absl::StrJoin(words_, " "));
       return kExitClean;
     }

@@ -29,6 +29,15 @@ std::vector<FaultRow> AllRows() {
   return rows;
 }
 
+std::string DescribeDuration(const Fault& fault) {
+  std::string text = fault.lasts == kForever ? "forever" : FormatTime(SimTime{} + fault.lasts);
+  if (fault.request.has_value()) {  // users paste these into commands
+    text.erase(text.find_last_not_of('0') + 1);
+    text.erase(text.find_last_not_of('.') + 1);
+  }
+  return text;
+}
+
 }  // namespace
 
 const std::vector<FaultRow>& FaultRows() {
@@ -77,7 +86,7 @@ std::string Describe(const Fault& fault) {
     text += " group=" + absl::StrJoin(MembersOf(fault.group), ",");
   }
   if (row.lasts && !(row.may_omit_duration && fault.lasts == Duration())) {
-    text += " for=" + (fault.lasts == kForever ? "forever" : FormatTime(SimTime{} + fault.lasts));
+    text += " for=" + DescribeDuration(fault);
   }
   if (row.amount.name != nullptr) {
     text += std::string(" ") + row.amount.name + "=" + std::to_string(fault.amount);

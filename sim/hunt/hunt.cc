@@ -77,7 +77,9 @@ class Hunter {
   int Run() {
     CatchInterrupts();
     Begin();
+    DiscardUnfinishedRuns();
     Search();
+    DiscardUnfinishedRuns();
     const bool interrupted = Interrupted();
     const HuntSummary summary{record_, LookInto(GroupByCause(record_.failures)), options_, program_,
                               interrupted};
@@ -167,6 +169,14 @@ class Hunter {
     record_.took = earlier_ + watch_.Elapsed();
     ClearProgress();
     Save(true);
+  }
+
+  void DiscardUnfinishedRuns() const {
+    for (const std::uint64_t seed : record_.under_way) {
+      if (options_.external != nullptr) {
+        options_.external->Discard(seed);
+      }
+    }
   }
 
   // In a worker.

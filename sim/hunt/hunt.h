@@ -31,6 +31,8 @@ class ExternalSubject {
 
   // Called in a worker process. Must not throw.
   virtual RunResult Run(std::uint64_t seed) const = 0;
+  // Removes the files of a run whose result does not count.
+  virtual void Discard(std::uint64_t seed) const = 0;
   // Returns the command line that runs the seed.
   virtual std::string ToRepeat(std::uint64_t seed) const = 0;
   // Returns a text that is equal for hunts with the same command line.

@@ -4,6 +4,7 @@
 #include <cstddef>
 
 #include "absl/strings/ascii.h"
+#include "core/base/parsing.h"
 
 namespace lockstep::sim {
 namespace {
@@ -14,7 +15,10 @@ constexpr std::size_t kHexLettersMin = 4;  // a group of a UUID may have no digi
 bool IsSeparator(unsigned char byte) { return absl::ascii_ispunct(byte) || byte == ' '; }
 
 bool IsVariable(std::string_view word) {
-  return !std::ranges::all_of(word, absl::ascii_isalpha) ||
+  const auto is_letter = [](unsigned char byte) {
+    return absl::ascii_isalpha(byte) || byte >= 0x80;
+  };
+  return !std::ranges::all_of(word, is_letter) || !IsUtf8(word) ||
          (word.size() >= kHexLettersMin && std::ranges::all_of(word, absl::ascii_isxdigit));
 }
 

@@ -39,7 +39,12 @@ void Program::BeginTriggeredFaults(Call& call, const RequestInfo& request) {
 }
 
 void Program::Disarm(const Fault& fault) {
-  std::erase_if(armed_, [&](const Armed& armed) { return armed.fault == fault; });
+  // An input line has no field for Fault::at.
+  std::erase_if(armed_, [&](const Armed& armed) {
+    Fault other = armed.fault;
+    other.at = fault.at;
+    return other == fault;
+  });
 }
 
 bool Program::HasTarget(FaultKind kind) const {

@@ -23,9 +23,13 @@ namespace lockstep::sim {
 namespace {
 
 std::string DescribeRate(const ShrunkFaults& shrunk) {
-  return absl::StrCat("failed in ", shrunk.failures, " of ",
-                      Counted(static_cast<std::uint64_t>(shrunk.runs), "run"),
-                      shrunk.is_complete ? "" : "; stopped early, see --shrink-time");
+  return absl::StrCat(shrunk.runs == 0
+                          ? "did not finish again"
+                          : absl::StrCat("failed in ", shrunk.failures, " of ",
+                                         Counted(static_cast<std::uint64_t>(shrunk.runs), "run")),
+                      shrunk.is_complete ? ""
+                      : Interrupted()    ? "; interrupted"
+                                         : "; stopped early, see --shrink-time");
 }
 
 class CommandSubject final : public ExternalSubject {
@@ -54,6 +58,12 @@ class CommandSubject final : public ExternalSubject {
       }
     }
     return result.run;
+  }
+
+  void Discard(std::uint64_t seed) const override {
+    if (hunt_.folder.has_value()) {
+      std::filesystem::remove_all(SeedDirectory(seed));
+    }
   }
 
   std::string ToRepeat(std::uint64_t seed) const override {
@@ -205,6 +215,13 @@ int HuntCommand(const ServeCommand& command, HuntOptions options, const std::str
     const CommandSubject subject(command, runner,
                                  options.folder ? KeptProfile(profile, *options.folder) : profile,
                                  options, program);
+    if (const ProgramPlanOptions faults = runner.plan_options();
+        !faults.kinds.empty() && SingleFaults(profile, faults).empty()) {
+      absl::FPrintF(stderr,
+                    "lockstep-sim: warning: no fault will be generated, since none can affect "
+                    "these calls and %s\n",
+                    Counted(static_cast<std::uint64_t>(faults.nodes), "member"));
+    }
     options.seed_time_max = options.seed_time_max + runner.timeout() * 2;
     options.external = &subject;
     return Hunt(options, program);

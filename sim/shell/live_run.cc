@@ -10,6 +10,7 @@
 #include <csignal>
 #include <cstring>
 #include <memory>
+#include <span>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -254,9 +255,14 @@ class LiveRun {
            inputs()[first - 1].kind != ProgramInput::Kind::kRestore) {
       --first;
     }
-    inputs()[first] = {
-        .at = inputs()[first].at, .kind = ProgramInput::Kind::kRestore, .fault = restore};
-    inputs().resize(first + 1);
+    const SimTime at = inputs()[first].at;
+    const bool has_healed = std::ranges::count(std::span(inputs()).subspan(first),
+                                               ProgramInput::Kind::kHeal, &ProgramInput::kind) != 0;
+    inputs().resize(first);
+    if (has_healed) {  // the faults of that moment must not return
+      inputs().push_back({.at = at, .kind = ProgramInput::Kind::kHeal});
+    }
+    inputs().push_back({.at = at, .kind = ProgramInput::Kind::kRestore, .fault = restore});
   }
 
   // Advances the clock, handles the events that are due, and passes their results to the ports.

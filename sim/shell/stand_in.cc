@@ -2,9 +2,11 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <chrono>
 #include <cstdlib>
@@ -208,11 +210,30 @@ void ServeAsEtcd(const fs::path& run, const server::Settings& settings) {
 
 }  // namespace
 
-StandIn::StandIn() : directory_(MakeDirectoryIn(fs::temp_directory_path(), "lockstep-sim")) {}
+StandIn::StandIn() : directory_(MakeDirectoryIn(fs::temp_directory_path(), "lockstep-sim")) {
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0 || (cleaner_ = fork()) < 0) {
+    const int error = errno;
+    fs::remove(directory_);
+    throw std::system_error(error, std::generic_category(), "cannot start a process");
+  }
+  if (cleaner_ == 0) {
+    setpgid(0, 0);  // survives signals to the group
+    close(ends[1]);
+    for (char byte = 0; read(ends[0], &byte, 1) < 0 && errno == EINTR;) {
+    }
+    std::error_code ignored;
+    fs::remove_all(directory_, ignored);
+    _exit(0);
+  }
+  close(ends[0]);
+  pipe_ = ends[1];
+}
 
 StandIn::~StandIn() {
-  std::error_code ignored;
-  fs::remove_all(directory_, ignored);
+  close(pipe_);
+  while (waitpid(cleaner_, nullptr, 0) < 0 && errno == EINTR) {
+  }
 }
 
 LiveResult StandIn::Run(const Plan& plan, LiveOptions options) const {

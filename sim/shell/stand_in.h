@@ -5,6 +5,8 @@
 #ifndef LOCKSTEP_SIM_SHELL_STAND_IN_H_
 #define LOCKSTEP_SIM_SHELL_STAND_IN_H_
 
+#include <sys/types.h>
+
 #include <filesystem>
 #include <string>
 #include <vector>
@@ -13,7 +15,7 @@
 
 namespace lockstep::sim {
 
-// Owns a temporary directory. Both functions throw std::runtime_error.
+// Owns a temporary directory. Both functions throw std::runtime_error, and require that this process has one thread.
 class StandIn {
  public:
   StandIn();
@@ -27,6 +29,9 @@ class StandIn {
 
  private:
   const std::filesystem::path directory_;
+  // This process removes the directory once `pipe_` is closed, which also happens at kill -9.
+  pid_t cleaner_ = 0;
+  int pipe_ = -1;
 };
 
 // The stand-in's process. `directory` is its run's, and `arguments` are etcd's. Returns an exit code.

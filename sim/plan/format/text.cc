@@ -319,7 +319,8 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   }
   if (fault.kind == FaultKind::kNewMember &&
       (plan.settings.nodes < 3 || plan.settings.repair == 0)) {
-    return "it needs at least three members, and the setting repair";
+    return plan.settings.nodes < 3 ? "it needs at least three members"
+                                   : "it needs the plan's setting repair";
   }
   const bool is_called = fault.node == kCalledMember && fault.request.has_value();
   if (row.node && fault.node != kCurrentLeader && !is_called && !IsNode(plan, fault.node)) {

@@ -53,6 +53,7 @@ def test_environment_and_standard_streams(sim):
     ('hunt --seeds 1 --nodes 1', 2, 'needs a command'),
     ('hunt --seeds 1 --double-check -- true', 2, 'do not apply'),
     ('hunt --seeds 1 --dry-run --faults bogus -- true', 2, 'bogus'),
+    ('heal', 2, 'except with --stand-in'),
     ('heal --url bogus', 2, '--url: expected'),
 ])
 def test_failure(sim, tmp_path, arguments, code, message):

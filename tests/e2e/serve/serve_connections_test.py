@@ -85,7 +85,7 @@ def test_only_the_client_process_is_paused(serve):
                     'env | grep ^LOCKSTEP_; echo shell $$; "$0" -c "$1"; sleep 600', sys.executable, client)
 
     def state(name):
-        pid = re.search(rf'{name} (\d+)', cluster[1].log())[1]
+        pid = re.findall(rf'{name} (\d+)', cluster[1].log())[0]
         return Path(f'/proc/{pid}/stat').read_text().rpartition(') ')[2][0]
     cluster[1].wait_log('fault: pause-client')
     wait('the pause', lambda: state('client') == 'T')

@@ -150,6 +150,30 @@ def test_restore_goes_back_and_replays(serve, tmp_path):
     assert f'trace hash  {trace_hash}' in run('sh', '-c', replay).stdout
 
 
+@pytest.mark.parametrize('fault', [
+    'restore-backup for=0.01 revisions=1', 'new-member node=called for=0.01', 'withhold-keep-alives for=0.01',
+    'silence-connection for=0.01', 'cut-off for=0.01', 'half-open for=0.01', 'reset-connections', 'revoke-lease',
+    'lose-response for=0.01', 'stop node=called for=0.01 timeout_ms=100'])
+def test_fault_at_a_request_begins_once_and_replays(serve, tmp_path, fault):
+    cluster = serve('--record', tmp_path / 'plan', '--fault', f'{fault} on=KV.Put key=k* nth=3')
+    cluster[1].call('lease/grant', {'TTL': 600})
+    for number in range(8):
+        cluster[1].request('POST', '/v3/kv/put', json.dumps({'key': b64(f'k{number}')}))
+        cluster.control('advance', '5s')
+    (trace_hash, replay), = re.findall(r'trace hash (\w+); to replay: (.*)', cluster.finish())
+    output = run('sh', '-c', f'{replay} --trace').stdout
+    assert f'trace hash  {trace_hash}' in output and output.count(f'FAULT {fault.split()[0]}') == 1
+
+
+def test_healed_fault_does_not_return_with_a_restore(serve):
+    cluster = serve('--fault', 'lose-request nth=4')
+    cluster[1].put('a'), cluster[1].put('b')
+    cluster.control('heal')
+    cluster.inject('restore-backup for=0 revisions=1')
+    cluster.control('advance', '5s')
+    assert [cluster[1].put('c') for _ in range(4)] == [3, 4, 5, 6]
+
+
 def test_each_member_can_be_replaced(serve):
     cluster = serve()
     cluster[1].put('k')

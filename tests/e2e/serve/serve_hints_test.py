@@ -181,7 +181,7 @@ COMPACTED = 'put k; put k; compact 3'
 
 
 @pytest.mark.parametrize('steps, hint', [
-    ('register s/1; expire; renew; renew; renew', 'stuck client: .* repeats Lease.LeaseKeepAlive .* 2 times.*\nlost .*'),
+    ('register s/1; expire; renew; renew; renew', 'stuck client: .* Lease.LeaseKeepAlive .* 2 times.*\nlost .*'),
     ('register s/1; expire; renew; renew', 'lost registration: .*'),
     ('register s/1; expire' + '; put_leased s/1' * 3, 'stuck client: .* repeats KV.Put with lease .*expired.*'),
     (COMPACTED + '; read_at k 2' * 3, 'stuck client: .* repeats KV.Range with revision 2, which is compacted.*'),

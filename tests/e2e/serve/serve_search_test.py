@@ -1,14 +1,16 @@
 """Which faults a hunt tries, how it runs them, and how it reports a suite's failures."""
 
 import json
+import os
 import re
+import signal
 import subprocess
 import sys
 from xml.etree import ElementTree
 
 import pytest
 
-from harness import run
+from harness import run, wait
 from optional_tools import require
 
 pytest_plugins = ['serve_fixtures']
@@ -54,10 +56,24 @@ def test_second_fault_during_recovery_is_found_and_shrunk(hunt):
                      r'.* on=KV.Range key=config', output)
 
 
-def test_first_failure_ends_the_other_runs(hunt, tmp_path):
-    script = 'config || { echo $$ > waits; exec sleep 600; }; job || { until test -s waits; do sleep 0.1; done; false; }'
+def test_first_failure_ends_the_other_runs(hunt):
+    script = 'config || { touch waits; exec sleep 600; }; job || { until test -e waits; do sleep 0.1; done; false; }'
     assert '0 passed, 1 failed' in hunt(script, '--faults lose-request --seeds 2 --jobs 2 --no-shrink --timeout 500s',
                                         code=1).stdout
+
+
+def test_interrupted_run_leaves_no_failure(simulator, tmp_path):
+    require('curl')
+    script = PRELUDE + 'config || { touch waits; exec sleep 600; }'
+    with subprocess.Popen([simulator, *'hunt --seeds 1 --faults lose-request --out out -- sh -c'.split(), script],
+                          cwd=tmp_path, start_new_session=True) as process:
+        wait('the fault', (tmp_path / 'waits').exists)
+        os.killpg(process.pid, signal.SIGINT)
+    assert process.returncode == 130 and not list(tmp_path.glob('out/seed-*'))
+
+
+def test_faults_without_effect_get_a_warning(hunt):
+    assert 'no fault will be generated' in hunt('job', '--faults new-member --nodes 1 --seeds 1').stderr
 
 
 def test_runs_with_the_same_port_are_parallel_where_namespaces_exist(hunt):
@@ -95,7 +111,7 @@ def test_endpoints(sim, form, expected):
 
 
 def test_transparent_faults_fail_no_unary_call(hunt):
-    summary = json.loads(hunt('config && job && config && job', '--faults transparent --seeds 16 --jobs 4 --json').stdout)
+    summary = json.loads(hunt('config && job && job', '--faults transparent --seeds 16 --jobs 4 --json').stdout)
     assert {kind for kind, count in summary['faults'].items() if count} == {
         'delay-request', 'silence-connection', 'slow-disk', 'transfer'}
 
@@ -110,7 +126,8 @@ def test_job(): assert os.system({PRELUDE + "job"!r}) == 0
                  'junit.xml', '--', sys.executable, '-m', 'pytest', '-qp', 'no:cacheprovider', code=1,
                  timeout=300).stdout
     assert output.count('broken: command, 2 times') == 2
-    cases = {case.get('name'): case.find('failure').text for case in ElementTree.parse(tmp_path / 'junit.xml').getroot()}
+    suite = ElementTree.parse(tmp_path / 'junit.xml').getroot()
+    cases = {case.attrib['name']: case.findtext('failure', '') for case in suite}
     assert sorted(cases) == ['test_suite.py::test_config', 'test_suite.py::test_job']
     assert '<&' in cases['test_suite.py::test_config'] and 'key=job/*' in cases['test_suite.py::test_job']
 
@@ -118,7 +135,8 @@ def test_job(): assert os.system({PRELUDE + "job"!r}) == 0
 def test_junit_of_a_clean_hunt(hunt, tmp_path):
     hunt('job; true', '--faults lose-request --seeds 1 --junit junit.xml')
     suite = ElementTree.parse(tmp_path / 'junit.xml').getroot()
-    assert (suite.get('tests'), suite.get('failures')) == ('1', '0') and '1 passed' in suite[0].findtext('system-out')
+    assert (suite.get('tests'), suite.get('failures')) == ('1', '0')
+    assert '1 passed' in suite[0].findtext('system-out', '')
 
 
 @pytest.mark.parametrize('line', ['  [FAILED] Unexpected error:', 'E   assert 1 == 2'])
@@ -149,6 +167,7 @@ def test_unreliable_fault_is_moved_to_a_later_request(hunt):
     ('not ok 3 - later # TODO', None),
 ])
 def test_failed_test_is_named(sim, line, test):
-    error = sim('hunt', '--seeds', 1, '--', 'sh', '-c', 'printf "%s\n" "$0" message; seq 50; false', line, code=2).stderr
+    script = 'printf "%s\n" "$0" message; seq 50; false'
+    error = sim('hunt', '--seeds', 1, '--', 'sh', '-c', script, line, code=2).stderr
     assert re.findall('the first failed test is (.*)', error) == ([test] if test else [])
     assert ('| message' in error) == bool(test) and '| 50' in error

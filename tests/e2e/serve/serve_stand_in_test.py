@@ -1,11 +1,13 @@
 """`--stand-in`, for tests that start etcd themselves."""
 
 import json
+import os
 import re
+import subprocess
 
 import pytest
 
-from harness import free_ports
+from harness import free_ports, wait
 from optional_tools import require
 
 pytest_plugins = ['serve_fixtures']
@@ -56,7 +58,8 @@ def test_data_lasts_as_long_as_its_directory(suite, signal):
 
 
 def test_restore_survives_a_restart(suite):
-    script = 'start 1; for i in 1 2 3 4 5; do put 1 aw==; done; until put 1 aw==; do :; done; kill -9 $!; wait; start 1; put 1 aw=='
+    script = '''start 1; for i in 1 2 3 4 5; do put 1 aw==; done; until put 1 aw== | grep revision; do :; done
+        kill -9 $!; wait; start 1; put 1 aw=='''
     output = suite('serve', script, '--fault', 'restore-backup for=0 revisions=3 nth=5').stdout
     assert results(output) == ['2', '3', '4', '5', '3', '4']
 
@@ -84,6 +87,14 @@ def test_hunt_finds_shrinks_and_replays(suite, sim, tmp_path):
 ])
 def test_flags(suite, script, code, message):
     assert re.search(message, suite('serve', script, code=code).stderr)
+
+
+def test_kill_leaves_no_directory(simulator, tmp_path):
+    with subprocess.Popen([simulator, 'serve', '--stand-in', '--', 'sh', '-c', 'sleep 600'],
+                          env={**os.environ, 'TMPDIR': str(tmp_path)}) as process:
+        wait('the directory', lambda: list(tmp_path.glob('*/*/etcd')))
+        process.kill()
+    wait('its removal', lambda: not list(tmp_path.iterdir()))
 
 
 def test_hunt_needs_a_call(suite):

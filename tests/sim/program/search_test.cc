@@ -20,6 +20,7 @@ namespace {
 
 TEST(KeyPattern, ReplacesNumbersAndIds) {
   EXPECT_EQ(PatternOfKey("/config/name"), "/config/name");
+  EXPECT_EQ(PatternOfKey("größe/7"), "größe/*");
   EXPECT_EQ(PatternOfKey("order/17/item/3"), "order/*/item/*");
   EXPECT_EQ(PatternOfKey("svc/10.0.0.1:80"), "svc/*");
   EXPECT_EQ(PatternOfKey("job-7c9e6679-abcd-40de"), "job-*");
@@ -118,7 +119,7 @@ TEST(ProgramFaults, SinglesMeetEachCallWhereTheyHaveAnEffect) {
              "lose-response on=Lease.LeaseKeepAlive key=svc/* nth=1",
              "lose-response on=Watch.Watch key=svc/ nth=1"}));
   EXPECT_EQ(DescribeKind(faults, FaultKind::kWithholdKeepAlives),
-            (Texts{"withhold-keep-alives for=7.000000 on=KV.Put key=svc/* nth=6",
+            (Texts{"withhold-keep-alives for=7 on=KV.Put key=svc/* nth=6",
                    "withhold-keep-alives for=forever on=Lease.LeaseKeepAlive key=svc/* nth=1"}));
   for (const FaultKind absent :
        {FaultKind::kExpireToken, FaultKind::kExpireLease, FaultKind::kRevokeLease}) {
