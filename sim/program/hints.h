@@ -29,6 +29,7 @@ inline constexpr std::size_t kHintsMax = 10;
 struct Hint {
   std::string text;  // one line
   std::vector<Evidence> evidence;
+  bool is_ambiguous = false;  // a correct program may do the same
 };
 
 struct Findings {

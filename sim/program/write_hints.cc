@@ -33,6 +33,22 @@ std::optional<std::uint64_t> IncrementOf(const ModelStore& store, const std::str
   return static_cast<std::uint64_t>(numbers[0]) - static_cast<std::uint64_t>(numbers[1]);
 }
 
+// Whether the change at `first` is an increment by an amount that is usual for its key, apart from `second`. The next
+// increment of a counter looks like a retry.
+bool IsUsualIncrement(const ModelStore& store, const ModelStore::Change& first, Revision second) {
+  const Revision own = first.id.revision;
+  const std::optional<std::uint64_t> amount = IncrementOf(store, first.key, own);
+  const auto nearby =
+      store.ChangesBetween({own.value - std::min(own.value, kLaterWritesMax)},
+                           std::min(store.revision(), Revision{own.value + kLaterWritesMax}));
+  return amount.value_or(0) != 0 &&
+         std::ranges::any_of(nearby, [&](const ModelStore::Change& other) {
+           return other.key == first.key && other.id.revision != own &&
+                  other.id.revision != second &&
+                  IncrementOf(store, other.key, other.id.revision) == amount;
+         });
+}
+
 // Returns the revision that deleted the key as it existed at `since`, or 0.
 Revision DeletionOf(const ModelStore& store, const std::string& key, Revision since) {
   const auto exists = [&](std::uint64_t revision) {
@@ -160,7 +176,8 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
                                first->id.revision.value, ", and its apparent retry at revision ",
                                retry.revision.value, "; ", harm),
                   {CallEvidence(write->first), CallEvidence(later->first),
-                   RevisionEvidence(first->id.revision), RevisionEvidence(retry.revision)}};
+                   RevisionEvidence(first->id.revision), RevisionEvidence(retry.revision)},
+                  request.is_conditional && IsUsualIncrement(store_, *first, retry.revision)};
     }
     if (!request.is_conditional && retry.revision < first->id.revision &&
         retry.request.puts != request.puts && retry.request.puts.front().first == first->key) {
@@ -226,7 +243,8 @@ std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
                        lost.value, ", and its client wrote ", Quoted(request.puts.front().first),
                        " at revision ", revision.value, " without a condition"),
           {CallEvidence(lock->first), CallEvidence(later->first), RevisionEvidence(lost),
-           RevisionEvidence(revision)}};
+           RevisionEvidence(revision)},
+          !WasTakenOver(acquired)};  // a lock that nobody else has wanted has protected nothing
     }
   }
   return hint;
@@ -295,10 +313,7 @@ void WriteHints::AddTo(Findings* findings) const {
     if (!hint.has_value()) {
       continue;
     }
-    // A lock that nobody else has wanted has protected nothing.
-    std::vector<Hint>& hints = write.request.locks && !WasTakenOver(write)
-                                   ? findings->hints_after_failure
-                                   : findings->hints;
+    std::vector<Hint>& hints = hint->is_ambiguous ? findings->hints_after_failure : findings->hints;
     // Several attempts of one write may have an unknown outcome.
     if (std::ranges::count(hints, hint->text, &Hint::text) == 0) {
       hints.push_back(*std::move(hint));

@@ -132,6 +132,7 @@ GAP = 'watch k; inject break-watch for=0; put k'
 @pytest.mark.parametrize('steps, hint', [
     (f'put n 0; {LOSE}; swap n 0 5; swap n 5 10', 'repeated write: .*revision 3.*revision 4.*same amount'),
     (f'put n 0; {LOSE}; swap n 0 5; swap n 0 5', ''),
+    (f'put n 0; {LOSE}; swap n 0 5; swap n 5 10; swap n 10 15', ''),
     (f'put n 0; {LOSE}; swap n 0 5; swap n 5 6', ''),
     ('put n 0; inject lose-request; swap n 0 5; swap n 0 5; swap n 5 10', ''),
     (f'{LOSE}; put q/1 job; put q/2 job', 'repeated write: .*same value as "q/2"'),
@@ -203,6 +204,7 @@ COMPACTED = 'put k; put k; compact 3'
     ('register s/1; expire', ''),
     ('read k; put k; advance 2s; watch k', 'watch gap: .*the read before it.*'),
     ('lock; expire; put k', 'unfenced write: .*'),
+    (f'put n 0; {LOSE}; swap n 0 5; swap n 5 10; swap n 10 15', 'repeated write: .*'),
 ])
 def test_hint_after_a_failure(serve, steps, hint):
     cluster = serve('--', 'sh', '-c', 'env | grep ^LOCKSTEP_; exec sleep 600')
