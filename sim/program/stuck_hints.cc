@@ -13,6 +13,8 @@ namespace {
 
 // One repeat may come from another thread, which has not seen the error.
 constexpr std::uint64_t kFutileRepeatsMin = 2;
+// Requests that a silent connection has held arrive together, some of them after the first refusal.
+constexpr Duration kBurstTime = Milliseconds(100);
 
 std::string NameOfLease(std::int64_t lease) {
   return LeaseName({static_cast<std::uint64_t>(lease)});
@@ -83,7 +85,7 @@ void StuckHints::CountFutile(std::uint64_t call, const std::string& cause,
   const auto [found, is_new] =
       futile_.try_emplace({cause, token}, Futile{.refused = scheduler_.now(), .first_call = call});
   // Requests that were already in flight are no repeats.
-  if (Futile& futile = found->second; !is_new && pending.sent > futile.refused) {
+  if (Futile& futile = found->second; !is_new && pending.sent > futile.refused + kBurstTime) {
     ++futile.repeats;
     futile.last_call = call;
     futile.connection = pending.connection;

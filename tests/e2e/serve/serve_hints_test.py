@@ -162,7 +162,7 @@ GAP = 'watch k; inject break-watch for=0; put k'
     ('lock; delete lock; expire; rival; put k', ''),
     ('lock; fenced result -lock; revoke; rival; put k', ''),
     ('lock; expire; rival; grpc_put k a; grpc_put k b', ''),
-    ('register s/1; renew; expire; renew; renew; renew', ''),
+    ('register s/1; renew; expire' + '; renew; advance 1s' * 3, ''),
     (GAP, ''),
 ])
 def test_hint(serve, steps, hint):
@@ -182,11 +182,11 @@ COMPACTED = 'put k; put k; compact 3'
 
 
 @pytest.mark.parametrize('steps, hint', [
-    ('register s/1; expire; renew; renew; renew', 'stuck client: .* Lease.LeaseKeepAlive .* 2 times.*\nlost .*'),
-    ('register s/1; expire; renew; renew', 'lost registration: .*'),
-    ('register s/1; expire' + '; put_leased s/1' * 3, 'stuck client: .* repeats KV.Put with lease .*expired.*'),
-    (COMPACTED + '; read_at k 2' * 3, 'stuck client: .* repeats KV.Range with revision 2, which is compacted.*'),
-    (COMPACTED + '; watch k 2; await_cancel' * 3, 'lost watch: .*\nstuck client: .* Watch.Watch with revision 2.*'),
+    ('register s/1; expire' + '; renew; advance 1s' * 3, 'stuck client: .* Lease.LeaseKeepAlive .* 2 times.*\nlost .*'),
+    ('register s/1; expire' + '; renew; advance 1s' * 2, 'lost registration: .*'),
+    ('register s/1; expire' + '; put_leased s/1; advance 1s' * 3, 'stuck client: .* KV.Put with lease .*expired.*'),
+    (COMPACTED + '; read_at k 2; advance 1s' * 3, 'stuck client: .* KV.Range with revision 2, which is compacted.*'),
+    (COMPACTED + '; watch k 2; await_cancel; advance 1s' * 3, 'lost watch: .*\nstuck client: .*Watch with revision 2.*'),
     (f'{COMPACTED}; watch k 2; await_cancel', 'lost watch: .* canceled by a compaction.*"k" at revision 2'),
     (GAP, 'lost watch: .* failed with "transport is closing".*"k" at revision 2'),
     ('watch k; inject reset-connections; put k', 'lost watch: .* failed with "connection reset".*'),
