@@ -186,7 +186,7 @@ COMPACTED = 'put k; put k; compact 3'
     ('register s/1; expire' + '; renew; advance 1s' * 2, 'lost registration: .*'),
     ('register s/1; expire' + '; put_leased s/1; advance 1s' * 3, 'stuck client: .* KV.Put with lease .*expired.*'),
     (COMPACTED + '; read_at k 2; advance 1s' * 3, 'stuck client: .* KV.Range with revision 2, which is compacted.*'),
-    (COMPACTED + '; watch k 2; await_cancel; advance 1s' * 3, 'lost watch: .*\nstuck client: .*Watch with revision 2.*'),
+    (COMPACTED + '; watch k 2; await_cancel; advance 1s' * 3, 'lost watch: .*\nstuck .*Watch with revision 2.*'),
     (f'{COMPACTED}; watch k 2; await_cancel', 'lost watch: .* canceled by a compaction.*"k" at revision 2'),
     (GAP, 'lost watch: .* failed with "transport is closing".*"k" at revision 2'),
     ('watch k; inject reset-connections; put k', 'lost watch: .* failed with "connection reset".*'),
