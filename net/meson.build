@@ -50,9 +50,12 @@ if with_grpc
   cares_dep = dependency('libcares')
   openssl_dep = dependency('openssl')
 
-  net_src = files('shell/grpc_transport.cc', 'shell/srv.cc', 'shell/tls.cc')
+  net_src = files('shell/grpc_transport.cc', 'shell/tls.cc')
   net_deps = [net_api_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
-  net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps, override_options : unity)
+  # In no group, so that lockstep-sim can link it without gRPC.
+  srv_lib = static_library('net_srv', 'shell/srv.cc', kwargs : own, dependencies : [core_dep, absl_dep, cares_dep])
+  net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps, override_options : unity,
+    objects : srv_lib.extract_all_objects(recursive : false))
   net_dep = declare_dependency(link_with : net_lib, dependencies : net_deps)
 
   # Generated services, for tests that speak gRPC by themselves.

@@ -80,11 +80,6 @@ cli11_dep = dependency('CLI11')
 server_src = files(
   'auth/jwt.cc',
   'auth/system_crypto.cc',
-  'config/check.cc',
-  'config/etcd/command_line.cc',
-  'config/etcd/config_file.cc',
-  'config/etcd/flags.cc',
-  'config/etcd/values.cc',
   'config/file.cc',
   'config/flags.cc',
   'daemon/endpoints.cc',
@@ -94,8 +89,6 @@ server_src = files(
   'daemon/replica_runtime.cc',
   'observe/audit_log.cc',
   'observe/diagnostics_rpc.cc',
-  'observe/log.cc',
-  'observe/recent_warnings.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
   'observe/status_page.cc',
@@ -111,6 +104,11 @@ server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohtt
 status_page_html = custom_target('status_page_html', input : 'observe/status_page.html', output : 'status_page_html.h',
   command : [find_program('observe/embed_page.py'), '@INPUT@', '@OUTPUT@'])
 server_deps = [ctl_logic_dep, http_dep, node_files_dep, rpc_dep, settings_dep] + server_system_deps
+# etcd's flags and log. A group of their own, so that lockstep-sim can link them without gRPC.
+etcd_mode_lib = static_library('etcd_mode', files('config/check.cc', 'config/etcd/command_line.cc',
+  'config/etcd/config_file.cc', 'config/etcd/flags.cc', 'config/etcd/values.cc', 'observe/log.cc',
+  'observe/recent_warnings.cc'), include_directories : root_inc, dependencies : server_deps, kwargs : cold)
 server_lib = static_library('server', server_src, status_page_html, include_directories : root_inc,
+  objects : etcd_mode_lib.extract_all_objects(recursive : false),
   dependencies : server_deps + [cli11_dep], kwargs : cold)
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/base/contact.h"
 #include "sim/program/call.h"
 
 namespace lockstep::sim {
@@ -15,10 +16,23 @@ namespace {
 constexpr std::size_t kProgramCallsMax = 25'000;
 constexpr std::ptrdiff_t kTriggersInProof = 4;
 
-// A new member would have no machine and no port.
-bool AddsMember(const std::string& method) {
-  return method == "Cluster.MemberAdd" || method == "Cluster.JoinCluster" ||
-         method == "Cluster.Replace";
+bool IsPeerAddress(const server::Address& address, const Nodes& nodes) {
+  return std::ranges::any_of(nodes, [&](const std::unique_ptr<SimNode>& node) {
+    return node->addresses().peer == address && node->running() &&
+           node->replica().node().membership().membership.Find(node->id()) != nullptr;
+  });
+}
+
+// A new member would have no machine and no port. The cluster itself refuses an invalid request.
+bool AddsMember(const std::string& method, const std::string& request, const Nodes& nodes) {
+  if (method != "Cluster.MemberAdd") {
+    return method == "Cluster.JoinCluster" || method == "Cluster.Replace";
+  }
+  const auto add = ParseAs<etcdserverpb::MemberAddRequest>(request);
+  return std::ranges::any_of(add.peerurls(), [&](const std::string& text) {
+    const absl::StatusOr<server::Url> url = server::ParseUrl(text);
+    return url.ok() && !IsPeerAddress(url->address, nodes);
+  });
 }
 
 }  // namespace
@@ -78,7 +92,7 @@ void Program::Begin(const ProgramInput& input) {
   if (calls_.size() > kProgramCallsMax) {
     Deliver(call, {},
             net::CallStatus{absl::StatusCode::kResourceExhausted, "etcdserver: too many requests"});
-  } else if (AddsMember(call.method.name())) {
+  } else if (AddsMember(call.method.name(), input.data, world_.nodes)) {
     Deliver(call, {},
             net::CallStatus{absl::StatusCode::kUnimplemented,
                             "lockstep-sim: a simulated cluster cannot add members"});
