@@ -58,7 +58,8 @@ sim_main_deps = quick_deps + [sim_cli_dep]
 if with_grpc
   sim_shell_src = files('shell/child.cc', 'shell/client_process.cc', 'shell/command_hunt.cc', 'shell/command_runner.cc',
     'shell/control.cc', 'shell/fault_shrinker.cc', 'shell/front.cc', 'shell/live_run.cc', 'shell/member_ports.cc',
-    'shell/private_network.cc', 'shell/serve.cc', 'shell/stand_in.cc', 'shell/test_output.cc', 'shell/wire.cc')
+    'shell/private_network.cc', 'shell/serve.cc', 'shell/stand_in.cc', 'shell/stand_in_process.cc',
+    'shell/test_output.cc', 'shell/wire.cc')
   sim_main_deps += server_dep
 else
   sim_shell_src = []

@@ -50,7 +50,7 @@ struct HuntRecord {
   std::uint64_t excused = 0;               // runs that what a lying disk had lost has ended
   std::vector<HuntFailure> failures;       // in the order found
   std::set<std::uint64_t> without_faults;  // seeds of an external program that triggered none
-  unsigned peak_jobs = 0;                  // in this session, if their number adapts
+  unsigned peak_jobs = 0;                  // in this process; not saved
 
   // `seed`, which was under way, is done.
   void Count(std::uint64_t seed, const RunResult& result);

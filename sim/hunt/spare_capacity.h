@@ -1,4 +1,4 @@
-// Measures whether the machine can take more runs. Those of an external program mostly wait, so many fit on a processor.
+// Measures whether the machine has capacity for more runs. Those of an external program mostly wait, so many fit on a processor.
 
 #ifndef LOCKSTEP_SIM_HUNT_SPARE_CAPACITY_H_
 #define LOCKSTEP_SIM_HUNT_SPARE_CAPACITY_H_

@@ -33,7 +33,7 @@ struct Program::Call {
     return head.method.ends_with(".Watch/Watch") || head.method.ends_with("/Observe");
   }
 
-  // etcd responds with a timeout if it cannot tell whether a request took effect. It has no timeout for a watch.
+  // etcd responds with a timeout if the outcome of a request is unknown. It has no timeout for a watch.
   net::CallStatus LossStatus() const {
     return is_watch()
                ? BrokenStream()

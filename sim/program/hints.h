@@ -120,8 +120,6 @@ class WatchHints {
     std::vector<Ending> endings;  // a new watch resumes the last one
     // Dropped if a read follows before `gap_read_by`.
     std::optional<Hint> gap;
-    bool gap_is_certain =
-        false;  // the watch has followed so soon that it must be the same client's
     SimTime gap_read_by;
   };
   struct Stream {

@@ -128,7 +128,7 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
                      ", and skips all changes in between"),
         {CallEvidence(call)}};
   }
-  if (continues && !(range.gap && range.gap_is_certain)) {
+  if (continues && (!range.gap || range.gap->is_ambiguous)) {
     if (const ModelStore::Change* const missed = FirstChange(keys, range.known, before)) {
       range.gap = {
           absl::StrCat("watch gap: a watch of ", Describe(keys), " began at revision ",
@@ -138,7 +138,8 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
                        missed->id.revision.value),
           {CallEvidence(range.last_call), CallEvidence(call),
            RevisionEvidence(missed->id.revision)}};
-      range.gap_is_certain = range.is_broken || sent <= range.last_call_ended + kReadThenWatchTime;
+      range.gap->is_ambiguous =
+          !range.is_broken && sent > range.last_call_ended + kReadThenWatchTime;
       range.gap_read_by = scheduler_.now() + kWatchThenReadTime;
     }
   }
@@ -207,7 +208,8 @@ void WatchHints::AddTo(Findings* findings) const {
     }
   };
   for (const auto& [keys, range] : ranges_) {
-    add(range.gap, range.gap_is_certain ? &findings->hints : &findings->hints_after_failure);
+    add(range.gap,
+        range.gap && range.gap->is_ambiguous ? &findings->hints_after_failure : &findings->hints);
     if (findings->hints_after_failure.size() < kHintsMax / 2) {
       add(FindLostWatch({keys.first, keys.second}, range), &findings->hints_after_failure);
     }

@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::uint64_t kWakeEvent = 0;  // connections count from 1
 
-// Makes the close of `socket` send a reset.
+// Makes the close of `socket` send a reset. This fails only for an invalid descriptor.
 void AbortOnClose(int socket) {
   const linger abort{.l_onoff = 1, .l_linger = 0};
   setsockopt(socket, SOL_SOCKET, SO_LINGER, &abort, sizeof(abort));
@@ -52,16 +52,15 @@ Wire::Wire(std::function<void(int)> serve, std::atomic<std::uint64_t>* last_conn
       last_connection_(last_connection),
       epoll_(epoll_create1(EPOLL_CLOEXEC)),
       wake_(eventfd(0, EFD_CLOEXEC)) {
-  if (epoll_ < 0 || wake_ < 0) {
+  if (std::uint32_t watched = 0;
+      epoll_ < 0 || wake_ < 0 || !Watch(kWakeEvent, wake_, EPOLLIN, &watched)) {
     throw std::system_error(errno, std::generic_category(), "epoll");
   }
-  std::uint32_t watched = 0;
-  Watch(kWakeEvent, wake_, EPOLLIN, &watched);
   thread_ = std::thread([this] { Loop(); });
 }
 
 Wire::~Wire() {
-  eventfd_write(wake_, 1);
+  eventfd_write(wake_, 1);  // fails only if the counter would overflow
   thread_.join();
   close(wake_);
   close(epoll_);
@@ -171,25 +170,23 @@ void Wire::Pump(Links::iterator entry) {
     links_.erase(entry);
     return;
   }
-  Watch(entry->first, link.client.descriptor(), flows ? link.relay->client_events(link.client) : 0,
-        &link.client_events);
-  if (link.relay.has_value()) {
-    Watch(entry->first, link.relay->inner(), flows ? link.relay->inner_events() : 0,
-          &link.inner_events);
+  const bool is_watched =
+      Watch(entry->first, link.client.descriptor(),
+            flows ? link.relay->client_events(link.client) : 0, &link.client_events) &&
+      (!link.relay || Watch(entry->first, link.relay->inner(),
+                            flows ? link.relay->inner_events() : 0, &link.inner_events));
+  if (!is_watched) {  // it would hang otherwise
+    links_.erase(entry);
   }
 }
 
 // A descriptor without events is removed, since epoll would still report its errors.
-void Wire::Watch(std::uint64_t connection, int descriptor, std::uint32_t events,
+bool Wire::Watch(std::uint64_t connection, int descriptor, std::uint32_t events,
                  std::uint32_t* watched) const {
-  if (const std::uint32_t before = std::exchange(*watched, events); before != events) {
-    epoll_event event{.events = events, .data = {.u64 = connection}};
-    epoll_ctl(epoll_,
-              events == 0   ? EPOLL_CTL_DEL
-              : before == 0 ? EPOLL_CTL_ADD
-                            : EPOLL_CTL_MOD,
-              descriptor, &event);
-  }
+  const std::uint32_t before = std::exchange(*watched, events);
+  const int operation = events == 0 ? EPOLL_CTL_DEL : before == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+  epoll_event event{.events = events, .data = {.u64 = connection}};
+  return before == events || epoll_ctl(epoll_, operation, descriptor, &event) == 0;
 }
 
 }  // namespace lockstep::sim

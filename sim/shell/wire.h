@@ -54,7 +54,8 @@ class Wire {
   void Loop();
   // Copies bytes unless the link is silent, and updates its events. Erases it once both ends have closed.
   void Pump(Links::iterator entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Watch(std::uint64_t connection, int descriptor, std::uint32_t events,
+  // Returns false if epoll refuses.
+  bool Watch(std::uint64_t connection, int descriptor, std::uint32_t events,
              std::uint32_t* watched) const;
 
   const std::function<void(int)> serve_;

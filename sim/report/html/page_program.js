@@ -118,7 +118,7 @@ class ProgramView {
     if (!streams.length) return [];
     const {run} = this;
     const lines = streams.slice(0, SHOWN.streams).map((call) => {
-      // The latest requests tell best what the stream was for at the fault.
+      // The latest requests show best what the stream was for at the fault.
       const before = call.requests.filter((i) => i < run.startEvent);
       const requests = [...new Set(before.map((i) => run.rowOf(i).request))].slice(-SHOWN.streamRequests);
       const end = call.return < 0 ? ['still open at the end'] :
