@@ -126,7 +126,7 @@ def receive_limit(scene, size):
 
 @case('the request queue is full')
 def queue_limit(scene):
-    """Other clients leave a response unread, so their further reads wait. The queue holds a quarter of the memory.
+    """Other clients leave a response unread, so their further reads wait, until they take all memory.
 
     All connect first, because the waiting reads leave no memory for new connections.
     """
@@ -145,6 +145,10 @@ def queue_limit(scene):
         for number, other in enumerate(others, 2):
             reads = on_streams(2 + 140 // number, lambda stream: call(stream, KV + 'Range', read))  # its share
             send_frames(other, reads)
+        # The member is now within one request of its limit. Tiny reads are always admitted, and take it well beyond.
+        tiny = field(1, b'small') + field(2, b'small' + bytes(1000))
+        for other in others[-200:]:
+            send_frames(other, call(1001, KV + 'Range', tiny))
         scene.put(16_000).wait_returned()
 
 
