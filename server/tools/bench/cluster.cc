@@ -1,10 +1,6 @@
 #include "server/tools/bench/cluster.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
@@ -22,32 +18,6 @@ namespace lockstep::server::bench {
 namespace {
 
 constexpr Duration kStartupTimeout = Seconds(120);  // for a start with many keys on a slow disk
-
-bool IsFree(std::uint16_t port) {
-  const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  address.sin_port = htons(port);
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  const bool free = bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0;
-  close(fd);
-  return free;
-}
-
-// Picks a port below the ephemeral range, so that it stays free while its node is down. Concurrent benchmarks start
-// their search at different ports.
-Address FreeAddress() {
-  constexpr int kFirst = 10'000;
-  constexpr int kCount = 22'000;
-  static int next = getpid() * 97;
-  for (int tried = 0; tried < kCount; ++tried) {
-    const auto port = static_cast<std::uint16_t>(kFirst + next++ % kCount);
-    if (IsFree(port)) {
-      return {"127.0.0.1", port};
-    }
-  }
-  return {"127.0.0.1", 0};  // the node will report the error
-}
 
 std::string LastLines(const std::filesystem::path& file) {
   std::ifstream in(file);
@@ -68,16 +38,23 @@ Cluster::Cluster(ClusterConfig config, std::filesystem::path directory,
       tls_(std::move(tls)),
       api_(config_.uses_etcd_api ? MakeEtcdApi(tls_) : MakeLockstepApi(config_.max_age, tls_)) {
   nodes_.resize(config_.nodes);
+}
+
+absl::Status Cluster::ReservePorts(std::vector<Address>* addresses) {
   for (std::size_t node = 0; node < size(); ++node) {
-    endpoints_.push_back(FreeAddress());
-    peers_.push_back(FreeAddress());
+    LOCKSTEP_ASSIGN_OR_RETURN(auto port, Listener::Bind({"127.0.0.1", 0}));
+    addresses->push_back(port->address());
+    reserved_ports_.push_back(std::move(port));
   }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const ClusterConfig& config,
                                                         const std::filesystem::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(auto tls, rpc::TlsClient::Load(config.tls));
   std::unique_ptr<Cluster> cluster(new Cluster(config, directory, std::move(tls)));
+  LOCKSTEP_RETURN_IF_ERROR(cluster->ReservePorts(&cluster->endpoints_));
+  LOCKSTEP_RETURN_IF_ERROR(cluster->ReservePorts(&cluster->peers_));
   std::filesystem::create_directory(directory);
   LOCKSTEP_RETURN_IF_ERROR(cluster->StartAll());
   LOCKSTEP_RETURN_IF_ERROR(cluster->Leader().status());

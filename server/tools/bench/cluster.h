@@ -13,6 +13,7 @@
 #include "core/types.h"
 #include "net/tls.h"
 #include "server/node/base/address.h"
+#include "server/shell/os/listener.h"
 #include "server/tools/bench/api.h"
 #include "server/tools/bench/child.h"
 #include "server/tools/bench/usage.h"
@@ -65,6 +66,8 @@ class Cluster {
   Cluster(ClusterConfig config, std::filesystem::path directory,
           std::shared_ptr<const rpc::TlsClient> tls);
 
+  // Appends an address for each node.
+  absl::Status ReservePorts(std::vector<Address>* addresses);
   std::vector<std::string> CommandOf(std::size_t node) const;
   // Returns Unavailable if a node has exited, and Cancelled after an interrupt.
   absl::Status CheckRunning();
@@ -75,6 +78,9 @@ class Cluster {
   const std::unique_ptr<Api> api_;
   std::vector<Address> endpoints_;  // for clients
   std::vector<Address> peers_;
+  // Bound, but never started. A node can still listen on its ports, and the kernel assigns them to no other socket,
+  // even while the node is down.
+  std::vector<std::unique_ptr<Listener>> reserved_ports_;
   std::vector<std::unique_ptr<Child>> nodes_;
 };
 

@@ -1,7 +1,10 @@
 """Runs lockstep-bench against real members. The runs are too short for meaningful numbers."""
 
 import contextlib
+import os
+import re
 import signal
+import socket
 from pathlib import Path
 
 import pytest
@@ -26,12 +29,18 @@ def compare(programs, data_dir):
     return ['compare', '--against', programs / 'lockstepd', '--dir', data_dir]
 
 
-def processes_using(directory):
-    count = 0
+def command_lines_with(directory):
+    """Returns them by process ID."""
+    lines = {}
     for process in Path('/proc').glob('[0-9]*'):
         with contextlib.suppress(OSError):
-            count += bytes(directory) in (process / 'cmdline').read_bytes()
-    return count
+            if bytes(directory) in (line := (process / 'cmdline').read_bytes()):
+                lines[int(process.name)] = line.decode()
+    return lines
+
+
+def processes_using(directory):
+    return len(command_lines_with(directory))
 
 
 def test_run_with_the_native_api(bench, new_cluster):
@@ -98,3 +107,19 @@ def test_interrupted_compare_cleans_up(programs, compare, data_dir):
 
 def test_compare_reports_a_program_that_exits(bench, data_dir):
     assert '/bin/false has exited' in bench('compare', '--against=/bin/false', '--dir', data_dir, code=1).stderr
+
+
+def test_ports_of_a_member_stay_reserved_while_it_is_down(programs, compare, data_dir):
+    def members():
+        return {pid: line for pid, line in command_lines_with(data_dir).items() if '--node-id' in line}
+    with Background(programs / 'lockstep-bench', *compare, '--nodes=1', '--duration=1h') as running:
+        pid, line = wait('a member', members).popitem()
+        running.process.send_signal(signal.SIGSTOP)
+        os.kill(pid, signal.SIGKILL)
+        wait("the member's exit", lambda: pid not in members())
+        ports = set(re.findall(r'127\.0\.0\.1:(\d+)', line))
+        assert len(ports) == 2
+        for port in ports:
+            with socket.socket() as other, pytest.raises(OSError, match='Address already in use'):
+                other.bind(('127.0.0.1', int(port)))
+        running.process.kill()
