@@ -88,7 +88,7 @@ std::string Describe(const Fault& fault) {
   if (row.lasts && !(row.may_omit_duration && fault.lasts == Duration())) {
     text += " for=" + DescribeDuration(fault);
   }
-  if (row.amount.name != nullptr) {
+  if (row.amount.name != nullptr && !(row.amount.is_optional && fault.amount == 0)) {
     text += std::string(" ") + row.amount.name + "=" + std::to_string(fault.amount);
   }
   if (fault.trigger.has_value()) {

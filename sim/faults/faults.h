@@ -39,6 +39,7 @@ struct FaultRow {
     std::int64_t min = 0;
     std::int64_t max = 0;
     std::int64_t (*draw)(Random& random, const Settings& settings) = nullptr;
+    bool is_optional = false;  // it defaults to 0
   } amount = {};
 
   // ---- Impact on the cluster

@@ -66,9 +66,19 @@ void EndAfterExpiry(ActiveFault& active, LeaseId lease) {
   }
 }
 
+constexpr FaultRow::Amount kLeaseRank = {.name = "rank", .max = kMany, .is_optional = true};
+
+LeaseId LeaseOf(const ActiveFault& active) {
+  const Program& program = active.targets.program;
+  return active.Count() == 0 ? program.LeaseOfRequest() : program.LeaseOfRank(active.Count());
+}
+
 void WithholdKeepAlives(ActiveFault& active) {
-  const LeaseId lease = active.targets.program.LeaseOfRequest();
+  const LeaseId lease = LeaseOf(active);
   active.targets.program.WithholdKeepAlives(active.number, lease);
+  if (active.Count() == 0) {
+    HoldRequest(active);
+  }
   EndAfterExpiry(active, lease);
 }
 
@@ -223,8 +233,10 @@ const std::vector<FaultRow>& ProgramFaultRows() {
        .name = "withhold-keep-alives",
        .help = "The request and the keep-alives of a lease wait until that lease has expired, or "
                "the fault ends. It is the lease that the request names, or else the one that "
-               "`expire-lease` takes.",
+               "`expire-lease` takes. A `rank` picks it by the age of its oldest key instead: 1 is "
+               "the holder of a lock, and 2 its first waiter. Then only keep-alives wait.",
        .lasts = true,
+       .amount = kLeaseRank,
        .needs_request = true,
        .begin = WithholdKeepAlives,
        .end = ReleaseRequests},
@@ -264,10 +276,10 @@ const std::vector<FaultRow>& ProgramFaultRows() {
       {.kind = FaultKind::kRevokeLease,
        .name = "revoke-lease",
        .help = "An operator revokes the lease that `withhold-keep-alives` would take.",
+       .amount = kLeaseRank,
        .begin =
            [](ActiveFault& active) {
-             if (const LeaseId lease = active.targets.program.LeaseOfRequest();
-                 lease != LeaseId()) {
+             if (const LeaseId lease = LeaseOf(active); lease != LeaseId()) {
                SubmitToLeader(active, kv::RevokeLease{lease});
              }
            }},

@@ -84,7 +84,7 @@ class Program {
   void LoseResponse(std::optional<std::size_t> fault);
   // Keeps the request from the cluster until Release(fault).
   void HoldRequest(std::size_t fault);
-  // Holds the request, and each stream on which a keep-alive for `lease` arrives.
+  // Holds each stream on which a keep-alive for `lease` arrives, beginning with the request.
   void WithholdKeepAlives(std::size_t fault, LeaseId lease);
   // Fails all open calls, as the loss of their connections does.
   void EndCalls();
@@ -99,6 +99,8 @@ class Program {
   LeaseId OldestLease() const;
   // Returns the lease that the request names, if that exists, or else OldestLease().
   LeaseId LeaseOfRequest() const;
+  // Orders the leases by their oldest keys, and returns the one at `rank`, which starts at 1. 0 if there are fewer.
+  LeaseId LeaseOfRank(std::uint64_t rank) const;
 
  private:
   struct Call;
@@ -120,7 +122,7 @@ class Program {
   // Begins the faults that have waited for this request.
   void BeginTriggeredFaults(Call& call, const RequestInfo& request);
   // False if there is no token or lease for the fault to expire.
-  bool HasTarget(FaultKind kind) const;
+  bool HasTarget(const Fault& fault) const;
   void RecordClients();
 
   UserWorld& world_;

@@ -1,7 +1,6 @@
 // The part of Program that begins faults at its requests, and applies them to its calls.
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -12,6 +11,24 @@ namespace lockstep::sim {
 namespace {
 
 constexpr std::size_t kRequestTextMax = 120;
+
+// Leases without keys come last.
+std::vector<LeaseId> LeasesByOldestKey(const ModelStore& store) {
+  std::set<std::pair<Revision, LeaseId>> ordered;
+  for (const auto& [id, lease] : store.leases()) {
+    Revision oldest{kv::kUnlimited};
+    for (const std::string& key : store.KeysOf(id)) {
+      oldest = std::min(oldest, store.keys().at(key).create_revision);
+    }
+    ordered.emplace(oldest, id);
+  }
+  std::vector<LeaseId> leases;
+  leases.reserve(ordered.size());
+  for (const auto& [oldest, id] : ordered) {
+    leases.push_back(id);
+  }
+  return leases;
+}
 
 }  // namespace
 
@@ -31,7 +48,7 @@ void Program::BeginTriggeredFaults(Call& call, const RequestInfo& request) {
   }
   triggering_ = &call;
   for (const Fault& fault : due) {
-    if (HasTarget(fault.kind)) {
+    if (HasTarget(fault)) {
       begin_fault_(fault);
     }
   }
@@ -47,10 +64,12 @@ void Program::Disarm(const Fault& fault) {
   });
 }
 
-bool Program::HasTarget(FaultKind kind) const {
+bool Program::HasTarget(const Fault& fault) const {
   using enum FaultKind;
+  const FaultKind kind = fault.kind;
   if (kind == kExpireLease || kind == kRevokeLease || kind == kWithholdKeepAlives) {
-    return !world_.judge.reference().store().leases().empty();
+    return std::cmp_greater_equal(world_.judge.reference().store().leases().size(),
+                                  std::max<std::int64_t>(fault.amount, 1));
   }
   return kind != kExpireToken || !tokens_.empty();
 }
@@ -87,7 +106,10 @@ void Program::HoldRequest(std::size_t fault) {
 
 void Program::WithholdKeepAlives(std::size_t fault, LeaseId lease) {
   withheld_[fault] = lease;
-  HoldRequest(fault);
+  if (triggering_ != nullptr && triggering_->head.method.ends_with("/LeaseKeepAlive") &&
+      static_cast<std::uint64_t>(triggering_->lease) == lease.value) {
+    HoldRequest(fault);
+  }
 }
 
 void Program::EndCalls() {
@@ -137,20 +159,17 @@ LeaseId Program::LeaseOfRequest() const {
   return world_.judge.reference().store().leases().contains(named) ? named : OldestLease();
 }
 
+LeaseId Program::LeaseOfRank(std::uint64_t rank) const {
+  const std::vector<LeaseId> leases = LeasesByOldestKey(world_.judge.reference().store());
+  return rank <= leases.size() ? leases.at(rank - 1) : LeaseId();
+}
+
 LeaseId Program::OldestLease() const {
-  const ModelStore& store = world_.judge.reference().store();
-  std::optional<std::tuple<bool, Revision, LeaseId>> best;
-  for (const auto& [id, lease] : store.leases()) {
-    Revision oldest{kv::kUnlimited};
-    for (const std::string& key : store.KeysOf(id)) {
-      oldest = std::min(oldest, store.keys().at(key).create_revision);
-    }
-    const bool is_own =
-        triggering_ != nullptr && clients_.UsesLease(triggering_->head.connection, id);
-    const std::tuple rank(!is_own, oldest, id);
-    best = std::min(rank, best.value_or(rank));
-  }
-  return best ? std::get<LeaseId>(*best) : LeaseId();
+  const std::vector<LeaseId> leases = LeasesByOldestKey(world_.judge.reference().store());
+  const auto own = std::ranges::find_if(leases, [this](LeaseId lease) {
+    return triggering_ != nullptr && clients_.UsesLease(triggering_->head.connection, lease);
+  });
+  return own != leases.end() ? *own : leases.empty() ? LeaseId() : leases.front();
 }
 
 }  // namespace lockstep::sim

@@ -67,12 +67,18 @@ std::vector<Faults> WithoutOne(const Faults& faults) {
   return sets;
 }
 
-// A fault often repeats badly because it races with the program's start, ends too soon, or affects a member that the
-// client uses only sometimes.
+// A fault often repeats badly because it races with the program's start, ends too soon, affects a member that the
+// client uses only sometimes, or takes the lease of clients that acquire a lock in any order.
 std::vector<Faults> VariantsOf(const Faults& faults, const ProgramPlanOptions& options) {
   std::vector<Faults> sets;
   if (faults.empty() || !faults.front().request.has_value()) {
     return sets;
+  }
+  if (const FaultKind kind = faults.front().kind;
+      kind == FaultKind::kWithholdKeepAlives || kind == FaultKind::kRevokeLease) {
+    for (const std::int64_t rank : {1, 2, 3}) {
+      sets.emplace_back(faults).front().amount = rank;
+    }
   }
   for (const std::uint64_t later : {1U, 3U}) {
     if (std::optional<RequestTrigger>& trigger = sets.emplace_back(faults).front().request) {

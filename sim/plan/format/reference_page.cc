@@ -147,8 +147,9 @@ std::string FieldsOf(const FaultRow& row) {
     }
   }
   if (row.amount.name != nullptr) {
-    fields.push_back(
-        absl::StrCat("`", row.amount.name, "` (", RangeOf(row.amount.min, row.amount.max), ")"));
+    fields.push_back(absl::StrCat("`", row.amount.name, "` (",
+                                  RangeOf(row.amount.min, row.amount.max),
+                                  row.amount.is_optional ? ", optional)" : ")"));
   }
   return absl::StrJoin(fields, ", ");
 }

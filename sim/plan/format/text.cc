@@ -113,7 +113,7 @@ Fault ReadFault(const LineWords& words) {
     const std::string lasts = arguments.Take("for");
     fault.lasts = lasts == "forever" ? kForever : ReadDuration(lasts);
   }
-  if (row.amount.name != nullptr) {
+  if (row.amount.name != nullptr && (!row.amount.is_optional || arguments.Has(row.amount.name))) {
     fault.amount = ReadNumber<std::int64_t>(arguments.Take(row.amount.name));
   }
   fault.targets_trigger_node = row.node && arguments.Has("where");

@@ -134,6 +134,21 @@ def test_revoke_lease_takes_that_of_the_request(serve):
     wait('the revocation', lambda: list(member.contents()) == ['old'])
 
 
+@pytest.mark.parametrize('fault', ['revoke-lease', 'withhold-keep-alives for=forever'])
+@pytest.mark.parametrize('rank, left', [(1, 'bc'), (2, 'ac'), (3, 'ab'), (4, 'abc')])
+def test_rank_takes_a_lease_by_the_age_of_its_key(serve, fault, rank, left):
+    cluster = serve('--fault', f'{fault} rank={rank} on=KV.Put key=trigger')
+    member = cluster[1]
+    for key, lease in ('a', 7), ('b', 9), ('c', 8):
+        member.put(key, lease=member.call('lease/grant', {'ID': lease, 'TTL': 600})['ID'])
+    member.put('trigger')
+    cluster.control('advance', '400s')
+    renewals = {key: member.send('lease/keepalive', {'ID': lease}) for key, lease in zip('abc', (7, 9, 8))}
+    assert all(json.load(renewals[key].getresponse())['result']['TTL'] == '600' for key in left)
+    cluster.control('advance', '201s')
+    assert list(member.contents()) == [*left, 'trigger']
+
+
 def test_restore_goes_back_and_replays(serve, tmp_path):
     cluster = serve('--record', tmp_path / 'plan')
 

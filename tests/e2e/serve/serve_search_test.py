@@ -152,6 +152,16 @@ def test_unreliable_fault_is_moved_to_a_later_request(hunt):
     assert re.search(r"failed in 10 of 10 runs:\n.* --fault 'lose-request on=KV.Range key=config nth=2'", output)
 
 
+def test_unreliable_fault_of_a_lease_gets_a_rank(hunt):
+    """Two clients queue for a lock, and the waiter must not lose its lease. Only in the first runs is it the caller."""
+    script = r'''queue() { call kv/put "{\"key\":\"$(printf lock/$1 | base64)\",\"lease\":$1}"; }
+        for id in 1 2; do call lease/grant "{\"ID\":$id,\"TTL\":600}" && queue $id; done
+        if mkdir healthy || mkdir failing; then caller=2; else caller=1; fi
+        call lease/keepalive "{\"ID\":$caller}"; sleep 0.2; queue 2'''
+    output = hunt(script, '--faults revoke-lease --seeds 1 --jobs 1', code=1).stdout
+    assert re.search(r"failed in 10 of 10 runs:\n.* --fault 'revoke-lease rank=2 on=", output)
+
+
 @pytest.mark.parametrize('line, test', [
     ('--- FAIL: TestLock2 (0.31s)', 'TestLock2'),
     ('\x1b[31mFAILED\x1b[0m t.py::A::b[1] - boom', 't.py::A::b[1]'),
