@@ -24,6 +24,9 @@
 
 namespace lockstep::sim {
 
+// Stands between a key and a revision in hints and notes. Shrinking looks for it.
+inline constexpr char kExpiredWithLease[] = " expired with its lease at revision ";
+
 inline constexpr std::size_t kHintsMax = 10;
 
 struct Hint {

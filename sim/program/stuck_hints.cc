@@ -133,7 +133,7 @@ void StuckHints::AddTo(Findings* findings) const {
     const auto& [call, connection] = renewals_.at(lease);
     Hint& hint = hints.emplace_back(
         Hint{absl::StrCat("lost registration: ", Quoted(deletion->key), " of ",
-                          clients_.NameOf(connection), " expired with its lease at revision ",
+                          clients_.NameOf(connection), kExpiredWithLease,
                           deletion->id.revision.value, ", and no such key was put again"),
              {CallEvidence(call), RevisionEvidence(deletion->id.revision)}});
     // A client may give its lease up just before it expires.

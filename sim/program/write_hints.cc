@@ -286,9 +286,9 @@ void WriteHints::AddNotesTo(const std::set<Revision>& claimed, std::vector<Hint>
     const Revision lost = write.request.lease != 0 && !has_expiry ? ExpiryOf(write) : Revision();
     if (lost != Revision() && !deleted.contains(lost)) {
       has_expiry = true;
-      notes->push_back({absl::StrCat(Quoted(write.request.puts.front().first),
-                                     " expired with its lease at revision ", lost.value),
-                        {CallEvidence(each->first), RevisionEvidence(lost)}});
+      notes->push_back(
+          {absl::StrCat(Quoted(write.request.puts.front().first), kExpiredWithLease, lost.value),
+           {CallEvidence(each->first), RevisionEvidence(lost)}});
     }
   }
 }

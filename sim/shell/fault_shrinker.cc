@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/stopwatch.h"
+#include "sim/program/hints.h"
 
 namespace lockstep::sim {
 namespace {
@@ -18,6 +19,7 @@ constexpr std::size_t kAttemptsPerSet = 3;
 constexpr std::size_t kRatingRuns = 10;
 constexpr std::size_t kPairsMax = 30;
 constexpr std::size_t kRunsPerVariant = 5;
+constexpr std::int64_t kRanksMax = 3;
 
 bool HasHint(const Failure& failure) { return absl::StrContains(failure.text, "\nhint: "); }
 
@@ -67,19 +69,33 @@ std::vector<Faults> WithoutOne(const Faults& faults) {
   return sets;
 }
 
-// A fault often repeats badly because it races with the program's start, ends too soon, affects a member that the
-// client uses only sometimes, or takes the lease of clients that acquire a lock in any order.
-std::vector<Faults> VariantsOf(const Faults& faults, const ProgramPlanOptions& options) {
-  std::vector<Faults> sets;
-  if (faults.empty() || !faults.front().request.has_value()) {
-    return sets;
-  }
-  if (const FaultKind kind = faults.front().kind;
-      kind == FaultKind::kWithholdKeepAlives || kind == FaultKind::kRevokeLease) {
-    for (const std::int64_t rank : {1, 2, 3}) {
-      sets.emplace_back(faults).front().amount = rank;
+// Clients queue for a lock in any order, so the same fault may end the lease of another role in each run.
+std::vector<Faults> RankedVariantsOf(Faults faults, const Failure& failure,
+                                     const ProgramPlanOptions& options) {
+  constexpr FaultKind kWithhold = FaultKind::kWithholdKeepAlives;
+  Fault& first = faults.front();
+  if (first.kind != kWithhold && first.kind != FaultKind::kRevokeLease) {
+    if (!absl::StrContains(failure.text, kExpiredWithLease) ||
+        std::ranges::count(options.kinds, kWithhold) == 0) {
+      return {};
     }
+    first = {.at = first.at, .kind = kWithhold, .lasts = kForever, .request = first.request};
   }
+  std::vector<Faults> sets;
+  for (first.amount = 1; first.amount <= kRanksMax; ++first.amount) {
+    sets.push_back(faults);
+  }
+  return sets;
+}
+
+// A fault also repeats badly if it races with the program's start, ends too soon, or affects a member that the client
+// uses only sometimes.
+std::vector<Faults> VariantsOf(const Faults& faults, const Failure& failure,
+                               const ProgramPlanOptions& options) {
+  if (faults.empty() || !faults.front().request.has_value()) {
+    return {};
+  }
+  std::vector<Faults> sets = RankedVariantsOf(faults, failure, options);
   for (const std::uint64_t later : {1U, 3U}) {
     if (std::optional<RequestTrigger>& trigger = sets.emplace_back(faults).front().request) {
       trigger->nth += later;
@@ -154,7 +170,8 @@ class FaultShrinker {
   }
 
   void TakeReliableVariant() {
-    const std::vector<Faults> variants = VariantsOf(result_.faults, runner_.plan_options());
+    const std::vector<Faults> variants =
+        VariantsOf(result_.faults, failure_, runner_.plan_options());
     std::vector<Faults> attempts;
     for (const Faults& variant : variants) {
       attempts.insert(attempts.end(), kRunsPerVariant, variant);

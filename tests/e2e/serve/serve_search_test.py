@@ -152,14 +152,19 @@ def test_unreliable_fault_is_moved_to_a_later_request(hunt):
     assert re.search(r"failed in 10 of 10 runs:\n.* --fault 'lose-request on=KV.Range key=config nth=2'", output)
 
 
-def test_unreliable_fault_of_a_lease_gets_a_rank(hunt):
-    """Two clients queue for a lock, and the waiter must not lose its lease. Only in the first runs is it the caller."""
-    script = r'''queue() { call kv/put "{\"key\":\"$(printf lock/$1 | base64)\",\"lease\":$1}"; }
-        for id in 1 2; do call lease/grant "{\"ID\":$id,\"TTL\":600}" && queue $id; done
-        if mkdir healthy || mkdir failing; then caller=2; else caller=1; fi
-        call lease/keepalive "{\"ID\":$caller}"; sleep 0.2; queue 2'''
-    output = hunt(script, '--faults revoke-lease --seeds 1 --jobs 1', code=1).stdout
-    assert re.search(r"failed in 10 of 10 runs:\n.* --fault 'revoke-lease rank=2 on=", output)
+@pytest.mark.parametrize('kinds, shrunk', [
+    ('revoke-lease', 'revoke-lease'), ('lose-request,withhold-keep-alives', 'withhold-keep-alives for=forever')])
+def test_unreliable_loss_of_a_lease_gets_a_rank(hunt, kinds, shrunk):
+    """Two clients queue for a lock, and the waiter must keep its lease. It renews first only in the first two runs."""
+    script = r"""queue() { call kv/put "{\"key\":\"$(printf lock/$1 | base64)\",\"lease\":$1}"; }
+        renew() { curl -sm 1 --noproxy '*' -d "{\"ID\":$1}" "${LOCKSTEP_ENDPOINTS%%,*}/v3/lease/keepalive"; }
+        advance() { curl -s --noproxy '*' -d $1 $LOCKSTEP_SIM_URL/advance; }
+        for id in 1 2; do call lease/grant "{\"ID\":$id,\"TTL\":60}" && queue $id; done
+        advance 40s
+        if mkdir healthy || mkdir failing; then renew 2; renew 1; else renew 1; renew 2; fi
+        advance 30s; queue 2"""
+    output = hunt(script, f'--faults {kinds} --seeds 1 --jobs 1', code=1).stdout
+    assert re.search(rf"failed in 10 of 10 runs:\n.* --fault '{shrunk} rank=2 on=", output)
 
 
 @pytest.mark.parametrize('line, test', [
