@@ -184,8 +184,7 @@ const std::vector<FaultRow>& ProgramFaultRows() {
        .name = "expire-lease",
        .help =
            "The lease with the oldest key is revoked, preferably one of the request's client. The "
-           "request waits until "
-           "the fault ends, as if that client had been suspended.",
+           "request waits until the fault ends, as if that client had been suspended.",
        .lasts = true,
        .begin =
            [](ActiveFault& active) {

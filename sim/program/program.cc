@@ -107,12 +107,12 @@ void Program::Send(Call& call, const std::string& request) {
   const RequestInfo info = Observe(call, request);
   call.requests.push_back(request);
   call.lease = info.lease;
+  BeginTriggeredFaults(call, info);
   for (const auto& [fault, lease] : withheld_) {
     if (info.is_keep_alive() && lease.value == static_cast<std::uint64_t>(info.lease)) {
       call.holds.insert(fault);
     }
   }
-  BeginTriggeredFaults(call, info);
 }
 
 RequestInfo Program::Observe(Call& call, const std::string& request) {

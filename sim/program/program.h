@@ -85,7 +85,7 @@ class Program {
   // Keeps the request from the cluster until Release(fault).
   void HoldRequest(std::size_t fault);
   // Holds each stream on which a keep-alive for `lease` arrives, beginning with the request.
-  void WithholdKeepAlives(std::size_t fault, LeaseId lease);
+  void WithholdKeepAlives(std::size_t fault, LeaseId lease) { withheld_[fault] = lease; }
   // Fails all open calls, as the loss of their connections does.
   void EndCalls();
   void PassToShell(const Fault& fault, std::size_t number, bool begins);

@@ -104,14 +104,6 @@ void Program::HoldRequest(std::size_t fault) {
   }
 }
 
-void Program::WithholdKeepAlives(std::size_t fault, LeaseId lease) {
-  withheld_[fault] = lease;
-  if (triggering_ != nullptr && triggering_->head.method.ends_with("/LeaseKeepAlive") &&
-      static_cast<std::uint64_t>(triggering_->lease) == lease.value) {
-    HoldRequest(fault);
-  }
-}
-
 void Program::EndCalls() {
   for (const auto& [id, call] : calls_) {
     if (!call->has_ended) {
