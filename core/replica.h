@@ -208,6 +208,8 @@ struct Status {
   bool is_checkpoint_stalled = false;
   // How the members' data is known to differ. Empty if it is not.
   std::string inconsistency;
+  // is_disk_stalled, and the other members may have committed entries that this one lacks.
+  bool is_held_back_by_disk = false;
   // What data may still take before this node is short of space (DiskReserve::left()).
   std::uint64_t room_left = 0;
   std::vector<kv::Alarm> alarms;  // that operators have raised

@@ -29,6 +29,8 @@ struct Sizes {
   std::size_t large_reads = 0;  // admitted reads, and clients with waiting reads
   // Forwarded commands that a leader delays while its writes to state.db lag behind the applied state.
   std::size_t held_forwards = 0;
+  std::size_t lease_calls = 0;     // leader only: keep-alives and queries that wait
+  std::size_t lease_renewals = 0;  // in memory
 };
 
 }  // namespace lockstep

@@ -69,6 +69,14 @@ struct Instant {
 // backwards and is the only clock that what is replicated may depend on.
 using ClusterTime = Ordinal<struct ClusterTimeTag>;
 
+// The latest keep-alive of a lease.
+struct LeaseRenewal {
+  LeaseId lease;
+  ClusterTime time;
+
+  friend bool operator==(const LeaseRenewal&, const LeaseRenewal&) = default;
+};
+
 }  // namespace lockstep
 
 #endif  // LOCKSTEP_CORE_TYPES_H_

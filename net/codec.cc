@@ -21,7 +21,7 @@ namespace {
 constexpr std::uint64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
 
 // More than the longest encoding of everything in a message (an entry) but its payload.
-constexpr std::uint64_t kMessageOverheadBytes = 160;
+constexpr std::uint64_t kMessageOverheadBytes = 208;
 constexpr std::uint64_t kEntryOverheadBytes = 64;
 
 void Encode(const raft::LogPosition& position, v1::LogPosition* out) {
@@ -112,17 +112,51 @@ void Encode(const raft::ReadIndexReply& body, v1::PeerMessage* message) {
 void Encode(const raft::Forward& body, v1::PeerMessage* message) {
   message->mutable_forward()->set_number(body.number);
   message->mutable_forward()->set_command(body.command.view().data(), body.command.size());
+  message->mutable_forward()->set_is_query(body.is_query);
 }
 
 void Encode(const raft::ForwardReply& body, v1::PeerMessage* message) {
   v1::ForwardReply* const out = message->mutable_forward_reply();
   out->set_number(body.number);
-  if (body.refusal == 0) {
+  if (body.lease.has_value()) {
+    v1::LeaseReply* const lease = out->mutable_lease();
+    lease->set_error(body.lease->error);
+    lease->set_time_to_live_ns(static_cast<std::uint64_t>(body.lease->time_to_live.ns));
+    lease->set_revision(body.lease->revision.value);
+    lease->set_expiry_ns(body.lease->expiry.value);
+  } else if (body.refusal == 0) {
     Encode(body.position, out->mutable_position());
   } else {
     out->set_refusal(body.refusal);
     out->set_text(body.text);
   }
+}
+
+void Encode(const raft::RenewalsRequest& body, v1::PeerMessage* message) {
+  v1::RenewalsRequest* const out = message->mutable_renewals_request();
+  out->set_number(body.number);
+  out->set_term(body.term.value);
+  out->set_after_ns(body.after.value);
+  out->set_current_at_ns(body.current_at.value);
+  out->set_process(body.process);
+}
+
+void Encode(const raft::Renewals& body, v1::PeerMessage* message) {
+  v1::Renewals* const out = message->mutable_renewals();
+  out->set_number(body.number);
+  out->set_term(body.term.value);
+  out->set_after_ns(body.after.value);
+  out->set_until_ns(body.until.value);
+  for (const auto& [lease, time] : body.renewals) {
+    out->add_leases(lease.value);
+    out->add_times_ns(time.value);
+  }
+  out->set_is_last(body.is_last);
+  out->set_is_complete(body.unknown_until.has_value());
+  out->set_unknown_until_ns(body.unknown_until.value_or(ClusterTime()).value);
+  out->set_logged_until_ns(body.logged_until.value);
+  out->set_configuration(body.configuration.value);
+  out->set_process(body.process);
 }
 
 static_assert(static_cast<int>(raft::Refused::Reason::kRemoved) == v1::Refused::REMOVED);
@@ -326,6 +360,41 @@ absl::StatusOr<raft::Body> Decode(const v1::ReadIndexReply& body) {
   return raft::ReadIndexReply{body.number(), {body.read_index()}};
 }
 
+absl::StatusOr<raft::Body> Decode(const v1::Renewals& body) {
+  if (body.leases_size() != body.times_ns_size()) {
+    return Wrong("renewals.times_ns", "differs in length from the leases");
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(body.until_ns(), "renewals.until_ns"));
+  raft::Renewals decoded{.number = body.number(),
+                         .term = {body.term()},
+                         .after = {body.after_ns()},
+                         .until = {body.until_ns()},
+                         .is_last = body.is_last(),
+                         .logged_until = {body.logged_until_ns()},
+                         .configuration = {body.configuration()},
+                         .process = body.process()};
+  if (body.is_complete()) {
+    decoded.unknown_until = ClusterTime{body.unknown_until_ns()};
+  }
+  decoded.renewals.reserve(static_cast<std::size_t>(body.leases_size()));
+  for (int i = 0; i < body.leases_size(); ++i) {
+    decoded.renewals.push_back({{body.leases(i)}, {body.times_ns(i)}});
+  }
+  return decoded;
+}
+
+absl::StatusOr<raft::LeaseReply> Decode(const v1::LeaseReply& body) {
+  if (body.error() > std::numeric_limits<std::uint8_t>::max()) {
+    return Wrong("forward_reply.lease.error", absl::StrFormat("unknown value %u", body.error()));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(
+      CheckNumber(body.time_to_live_ns(), "forward_reply.lease.time_to_live_ns"));
+  return raft::LeaseReply{static_cast<std::uint8_t>(body.error()),
+                          {static_cast<std::int64_t>(body.time_to_live_ns())},
+                          {body.revision()},
+                          {body.expiry_ns()}};
+}
+
 absl::StatusOr<raft::Body> Decode(v1::ForwardReply* body, Term term) {
   raft::ForwardReply reply{.number = body->number(), .position = {}};
   if (body->refusal() > static_cast<std::uint32_t>(RefusalKind::kNoSpace)) {
@@ -334,6 +403,10 @@ absl::StatusOr<raft::Body> Decode(v1::ForwardReply* body, Term term) {
   reply.refusal = static_cast<std::uint8_t>(body->refusal());
   reply.text = std::move(*body->mutable_text());
   if (reply.refusal != 0) {
+    return reply;
+  }
+  if (body->has_lease()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(reply.lease, Decode(body->lease()));
     return reply;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(
@@ -370,7 +443,15 @@ absl::StatusOr<raft::Body> DecodeBody(v1::PeerMessage* message, Term term) {
       return Decode(message->refused());
     case v1::PeerMessage::kForward:
       return raft::Forward{message->forward().number(),
-                           std::move(*message->mutable_forward()->mutable_command())};
+                           std::move(*message->mutable_forward()->mutable_command()),
+                           message->forward().is_query()};
+    case v1::PeerMessage::kRenewalsRequest: {
+      const v1::RenewalsRequest& body = message->renewals_request();
+      return raft::RenewalsRequest{
+          body.number(), {body.term()}, {body.after_ns()}, {body.current_at_ns()}, body.process()};
+    }
+    case v1::PeerMessage::kRenewals:
+      return Decode(message->renewals());
     case v1::PeerMessage::kForwardReply:
       return Decode(message->mutable_forward_reply(), term);
     case v1::PeerMessage::BODY_NOT_SET:
@@ -396,6 +477,7 @@ absl::Status CheckEnvelope(const v1::PeerMessage& message) {
   LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.incarnation(), "incarnation"));
   LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.state_index(), "state_index"));
   LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.origin(), "origin"));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.clock_time_ns(), "clock_time_ns"));
   // Only who has never heard of an election may refuse without a term.
   const bool refuses =
       message.has_refused() || message.has_knock() ||
@@ -416,15 +498,18 @@ std::uint64_t EncodedBytesBound(const raft::Message& message) {
     }
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     bytes += snapshot->part.data.size();
+  } else if (const auto* table = std::get_if<raft::Renewals>(&message.body)) {
+    bytes += table->renewals.size() * sizeof(LeaseRenewal);
   }
   return bytes;
 }
 
 bool GoesInSequence(const raft::Message& message) {
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);
-  return append != nullptr ? !append->entries.empty()
-                           : std::holds_alternative<raft::InstallSnapshot>(message.body) ||
-                                 std::holds_alternative<raft::ForwardReply>(message.body);
+  const auto* reply = std::get_if<raft::ForwardReply>(&message.body);
+  return append != nullptr  ? !append->entries.empty()
+         : reply != nullptr ? !reply->lease.has_value()
+                            : std::holds_alternative<raft::InstallSnapshot>(message.body);
 }
 
 std::string EncodeMessage(const raft::Message& message) {
@@ -440,6 +525,8 @@ std::string EncodeMessage(const raft::Message& message) {
   out.set_state_digest(message.state.digest);
   out.set_origin(message.origin.value);
   out.set_rules_known(message.rules_known);
+  out.set_clock_term(message.clock.term.value);
+  out.set_clock_time_ns(message.clock.time.value);
   std::visit([&out](const auto& body) { Encode(body, &out); }, message.body);
   return out.SerializeAsString();
 }
@@ -467,7 +554,8 @@ absl::StatusOr<raft::Message> DecodeMessage(std::string_view bytes) {
                        *std::move(body),
                        {{message.state_index()}, message.state_digest()},
                        {message.origin()},
-                       message.rules_known()};
+                       message.rules_known(),
+                       {{message.clock_term()}, {message.clock_time_ns()}}};
 }
 
 }  // namespace lockstep::net

@@ -40,6 +40,10 @@ inline constexpr std::uint64_t kUnacknowledgedReplyBytesMax = 4 << 20;
 inline constexpr std::uint64_t kKeptReplyBytesMax = 17 << 20;
 inline constexpr std::uint64_t kKeptRepliesBytesMax = 64 << 20;
 
+// A keep-alive may be confirmed in memory for this long after the lease's last grant or renewal in the log. A leader
+// relies on its predecessors having used the same value, so a change needs a new cluster version.
+inline constexpr Duration kRenewalWindow = Seconds(300);
+
 // The bounds that a state machine applies. A server always has these; the simulator gives all members
 // of a cluster smaller ones, so that short runs reach them.
 struct Bounds {
@@ -49,6 +53,7 @@ struct Bounds {
   std::uint64_t kept_reply_bytes_max = kKeptReplyBytesMax;
   std::uint64_t kept_replies_bytes_max = kKeptRepliesBytesMax;
   std::uint64_t reply_bytes_max = kReplyBytesMax;
+  Duration renewal_window = kRenewalWindow;
 
   friend bool operator==(const Bounds&, const Bounds&) = default;
 };

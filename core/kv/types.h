@@ -231,8 +231,23 @@ struct RenewLease {
   friend bool operator==(const RenewLease&, const RenewLease&) = default;
 };
 
-using Command = std::variant<OpenSession, Transact, CloseSession, Compact, GrantLease, RevokeLease,
-                             RenewLease, AuthChange, LogIn, RenewToken, SetAlarm>;
+// Only a leader proposes the next two, from cluster version 7 on. Both ignore leases that do not exist.
+
+// Records keep-alives that were confirmed in memory. A time counts as no later than the entry's, and never shortens a
+// lease.
+struct RecordRenewals {
+  std::vector<LeaseRenewal> renewals;
+  friend bool operator==(const RecordRenewals&, const RecordRenewals&) = default;
+};
+// Ends those of the leases whose TTL has passed since the last grant or renewal in the log.
+struct ExpireLeases {
+  std::vector<LeaseId> leases;
+  friend bool operator==(const ExpireLeases&, const ExpireLeases&) = default;
+};
+
+using Command =
+    std::variant<OpenSession, Transact, CloseSession, Compact, GrantLease, RevokeLease, RenewLease,
+                 AuthChange, LogIn, RenewToken, SetAlarm, RecordRenewals, ExpireLeases>;
 
 // Answers to commands. Both sides of a retry get the same one.
 struct SessionOpened {

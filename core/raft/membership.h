@@ -42,9 +42,10 @@ struct Member {
 
 // The cluster version ("rules") decides what a committed entry does, so that members of different
 // releases apply it alike. A leader raises it once all members know a newer one. Release 0.1 knows 1.
-inline constexpr std::uint32_t kRulesKnown = 6;
+inline constexpr std::uint32_t kRulesKnown = 7;
 inline constexpr std::uint32_t kRulesOfRelease02 = 4;
 inline constexpr std::uint32_t kRulesOfRelease03 = 5;
+inline constexpr std::uint32_t kRulesOfRelease04 = 6;
 // Whoever knows these reads configurations that have an origin, or other rules than the first.
 inline constexpr std::uint32_t kRulesWithOrigin = 2;
 // From this version on, sessions have owners and keep no reply to a read, and a transaction that the
@@ -72,6 +73,8 @@ inline constexpr std::uint32_t kRulesWithInvocations = 5;
 inline constexpr std::uint32_t kRulesWithCompressedValues = 6;
 // Members may store values outside state.db (storage/state/value_file.h), since none will roll back to release 0.3.
 inline constexpr std::uint32_t kRulesWithValueFiles = 6;
+// Keep-alives are confirmed in memory, messages carry cluster time, and only kv::ExpireLeases lets a lease expire.
+inline constexpr std::uint32_t kRulesWithRenewalsInMemory = 7;
 
 // Bounds of what a membership may hold; larger ones are refused where they enter.
 inline constexpr std::size_t kMembersMax = 64;

@@ -187,23 +187,69 @@ struct ReadIndexReply {
 struct Forward {
   std::uint64_t number = 0;  // no other command of the sender has it, also of its earlier lives
   Bytes command;
+  // With a kv::RenewLease: the sender only asks when that lease expires.
+  bool is_query = false;
 
   friend bool operator==(const Forward&, const Forward&) = default;
+};
+
+// The result of a keep-alive that a quorum has confirmed in memory, or of a query.
+struct LeaseReply {
+  std::uint8_t error = 0;  // a kv::CommandError; 0: none
+  Duration time_to_live = {};
+  Revision revision = {};
+  ClusterTime expiry = {};
+
+  friend bool operator==(const LeaseReply&, const LeaseReply&) = default;
 };
 
 // Where the command is in the log, or why it certainly is not there.
 struct ForwardReply {
   std::uint64_t number = 0;
   LogPosition position;
-  std::uint8_t refusal = 0;  // a lockstep::RefusalKind; 0: none
-  std::string text = {};     // of the refusal, for people
+  std::uint8_t refusal = 0;              // a lockstep::RefusalKind; 0: none
+  std::string text = {};                 // of the refusal, for people
+  std::optional<LeaseReply> lease = {};  // instead of a position
 
   friend bool operator==(const ForwardReply&, const ForwardReply&) = default;
 };
 
-using Body = std::variant<RequestVote, RequestVoteReply, AppendEntries, AppendEntriesReply,
-                          InstallSnapshot, InstallSnapshotReply, TimeoutNow, Refused, Knock,
-                          ReadIndex, ReadIndexReply, Forward, ForwardReply>;
+// The next two copy a table of lease renewals (core/leases/renewal_exchange.h): from the leader to a follower, or after
+// an election to the leader.
+
+// The sender has the table of `term` up to `after`. A follower thereby acknowledges Renewals.
+struct RenewalsRequest {
+  std::uint64_t number = 0;  // the leader's, for this exchange; 0 if a follower asks unprompted
+  Term term = {};
+  ClusterTime after = {};
+  // Only from a follower:
+  ClusterTime current_at = {};  // RenewalTable::current_at()
+  std::uint64_t process = 0;    // differs each time the follower starts
+
+  friend bool operator==(const RenewalsRequest&, const RenewalsRequest&) = default;
+};
+
+// The renewals in the sender's table whose times are in (after, until].
+struct Renewals {
+  std::uint64_t number = 0;
+  Term term = {};
+  ClusterTime after = {};
+  ClusterTime until = {};
+  std::vector<LeaseRenewal> renewals = {};
+  bool is_last = false;  // the table has no later ones
+  // As in RenewalTable.
+  std::optional<ClusterTime> unknown_until = {};
+  ClusterTime logged_until = {};
+  Index configuration = {};
+  std::uint64_t process = 0;  // only from the leader: that of the request which this answers
+
+  friend bool operator==(const Renewals&, const Renewals&) = default;
+};
+
+using Body =
+    std::variant<RequestVote, RequestVoteReply, AppendEntries, AppendEntriesReply, InstallSnapshot,
+                 InstallSnapshotReply, TimeoutNow, Refused, Knock, ReadIndex, ReadIndexReply,
+                 Forward, ForwardReply, RenewalsRequest, Renewals>;
 
 // What a replica's state amounted to once it had applied an entry (core/replica/digest_watch.h).
 struct StateDigest {
@@ -211,6 +257,14 @@ struct StateDigest {
   std::uint64_t digest = 0;
 
   friend bool operator==(const StateDigest&, const StateDigest&) = default;
+};
+
+// A reading of cluster time by the leader of `term`.
+struct ClockReading {
+  Term term;
+  ClusterTime time;
+
+  friend bool operator==(const ClockReading&, const ClockReading&) = default;
 };
 
 struct Message {
@@ -226,6 +280,8 @@ struct Message {
   // apply commands by. A member of the first release tells neither: both are 0.
   Origin origin;
   std::uint32_t rules_known = 0;
+  // The latest that the sender knows (Node::cluster_time()); none below cluster version 7.
+  ClockReading clock = {};
 
   friend bool operator==(const Message&, const Message&) = default;
 };

@@ -89,7 +89,8 @@ void Node::Advance(Instant now) {
   if (std::holds_alternative<Leader>(role_)) {
     StepDownUnlessQuorumHeard();
   }
-  if (std::holds_alternative<Leader>(role_) && DiskStalls() && BestSuccessor(*this) != NodeId()) {
+  if (std::holds_alternative<Leader>(role_) && DiskHoldsBack() &&
+      BestSuccessor(*this) != NodeId()) {
     Abdicate("its disk is stalled", Event::Reason::kStalledDisk);
   }
   if (auto* leader = std::get_if<Leader>(&role_)) {
@@ -97,6 +98,10 @@ void Node::Advance(Instant now) {
     if (now_ >= leader->next_heartbeat) {
       // The rounds of reads must not postpone this timer: stalls are checked when it expires.
       leader->next_heartbeat = now_ + config_.heartbeat_interval;
+      // Only here, after the check of the quorum: a pause of this process must not count for a successor.
+      if (membership().membership.rules >= kRulesWithRenewalsInMemory) {
+        clock_ = {current_term(), cluster_time()};
+      }
       HeartbeatAll();
       TransferByPolicy();
     }
@@ -125,11 +130,11 @@ void Node::Advance(Instant now) {
   RestartElectionTimer();
 }
 
-void Node::Receive(const Message& message, Instant now) {
+bool Node::Receive(const Message& message, Instant now) {
   TimeIs(now);
   if (message.cluster != config_.cluster || message.to != config_.id ||
       message.from == config_.id || expelled_ || RefuseSender(message)) {
-    return;
+    return false;
   }
   if (auto* leader = std::get_if<Leader>(&role_)) {
     // Until this cluster has an origin, a node of another one is not refused. It must not be recorded as a member.
@@ -145,7 +150,7 @@ void Node::Receive(const Message& message, Instant now) {
   }
   if (const auto* refused = std::get_if<Refused>(&message.body)) {
     Handle(message.from, *refused);  // of whatever term: it stays true
-    return;
+    return false;
   }
   const auto* vote = std::get_if<RequestVote>(&message.body);
   const auto* vote_reply = std::get_if<RequestVoteReply>(&message.body);
@@ -154,10 +159,10 @@ void Node::Receive(const Message& message, Instant now) {
       if (vote->pre_vote) {
         priorities_.RecordTransferRequest(*this, message.from);
       }
-      return;  // §4.2.3: whoever hears from a leader does not help to depose it
+      return false;  // §4.2.3: whoever hears from a leader does not help to depose it
     }
     if (vote_reply != nullptr && vote_reply->pre_vote && priorities_.is_probing()) {
-      return;  // asked for nothing but a sign of life: the leader stays
+      return false;  // asked for nothing but a sign of life: the leader stays
     }
     const bool asks_only = vote != nullptr && vote->pre_vote;
     const bool answers_pre_vote =
@@ -167,7 +172,10 @@ void Node::Receive(const Message& message, Instant now) {
     }
   } else if (message.term < current_term()) {
     RejectStale(message);
-    return;
+    return false;
+  }
+  if (message.clock.term == log_.last().term && message.clock.time > cluster_time()) {
+    clock_ = message.clock;
   }
   std::visit(
       [&](const auto& body) {
@@ -176,6 +184,7 @@ void Node::Receive(const Message& message, Instant now) {
         }
       },
       message.body);
+  return true;
 }
 
 void Node::ConnectionRefused(NodeId peer, Instant now) {
@@ -457,7 +466,7 @@ void Node::BecomeLeader() {
   leader.first_own_index = log_.last_index().Next();
   leader.round_times = RoundTimes(config_.election_timeout);
   leader.since = now_;
-  leader.time_at_election = log_.last_time();
+  leader.time_at_election = cluster_time();
   role_ = std::move(leader);
   blocks_election_ = false;
   election_deadline_ = Instant::Never();
@@ -619,11 +628,13 @@ void Node::Acknowledge(Follower& follower, Index durable) {
 
 // ---- Leading ----------------------------------------------------------------------------------
 
-ClusterTime Node::StampTime() const {
-  const auto& leader = std::get<Leader>(role_);
-  const std::int64_t led = std::max<std::int64_t>((now_ - leader.since).ns, 0);
-  return std::max(log_.last_time(),
-                  ClusterTime{leader.time_at_election.value + static_cast<std::uint64_t>(led)});
+ClusterTime Node::cluster_time() const {
+  ClusterTime time = clock_.term == log_.last().term ? clock_.time : ClusterTime();
+  if (const auto* leader = std::get_if<Leader>(&role_)) {
+    const std::int64_t led = std::max<std::int64_t>((now_ - leader->since).ns, 0);
+    time = {leader->time_at_election.value + static_cast<std::uint64_t>(led)};
+  }
+  return std::max(log_.last_time(), time);
 }
 
 void Node::AppendOwn(EntryKind kind, Bytes payload) {
@@ -631,7 +642,7 @@ void Node::AppendOwn(EntryKind kind, Bytes payload) {
   leader.uncommitted_bytes += payload.size();
   Entry entry{.index = log_.last_index().Next(),
               .term = current_term(),
-              .time = StampTime(),
+              .time = cluster_time(),
               .kind = kind,
               .payload = std::move(payload)};
   leader.appended.emplace_back(entry.index, now_);
@@ -703,6 +714,18 @@ void Node::CommitTo(Index index) {
   commit_index_ = index;
   history_.ForgetBefore(index);
   foreign_nodes_.set_conflicting_leader({});
+}
+
+bool Node::DiskHoldsBack() const {
+  if (!DiskStalls()) {
+    return false;
+  }
+  const auto needs_disk = [this](const auto& peer) {
+    return IsLive(peer.first) && peer.second.match_index() < log_.base().index;
+  };
+  return leader() == NodeId() ||
+         std::max(commit_index_, leader_commit().value_or(Index())) > durable_index() ||
+         (role() == Role::kLeader && std::ranges::any_of(peers(), needs_disk));
 }
 
 Index Node::appliable_index() const { return std::min(commit_index_, durable_index()); }
@@ -842,7 +865,8 @@ Message Node::MakeMessage(NodeId to, Term term, Body body) const {
           .body = std::move(body),
           .state = {},
           .origin = membership().membership.origin,
-          .rules_known = kRulesKnown};
+          .rules_known = kRulesKnown,
+          .clock = clock_};
 }
 
 void Node::SendNow(NodeId to, Term term, Body body) {

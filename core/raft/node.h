@@ -83,8 +83,9 @@ class Node {
   void TimeIs(Instant now);
 
   // Handles one message. Stale, repeated and reordered ones are normal input, and so are those of
-  // strangers. REQUIRES: what net/codec checks of a message's own parts holds.
-  void Receive(const Message& message, Instant now);
+  // strangers. REQUIRES: what net/codec checks of a message's own parts holds. Returns whether it is
+  // from a member, and was accepted as a message of the current term or a later one.
+  bool Receive(const Message& message, Instant now);
 
   // The write with this id, and every one before it, survives a crash from now on.
   void Persisted(WriteId id, Instant now);
@@ -212,6 +213,13 @@ class Node {
   bool installing() const { return receiver_.installing(); }
   // Whether a write of the log has been in flight for Config::disk_stall_timeout.
   bool DiskStalls() const { return now_ >= DiskStallsAt(); }
+  // Whether DiskStalls(), and another member could do better: the others may have committed entries that this node has
+  // not stored, or a follower needs entries that this leader has only on disk. That is not so if all disks pause.
+  bool DiskHoldsBack() const;
+  bool HardStateIsDurable() const { return writer_.HardStateIsDurable(); }
+  // On a leader, the time with which it would stamp an entry now. On others, the latest that they know of the term of
+  // their last entry, from which they would continue as leaders. A later term's clock may be ahead of that entry's.
+  ClusterTime cluster_time() const;
   // What of a snapshot is here or on its way to the disk. Index 0: nothing.
   const ReceivedParts& received() const { return receiver_.received(); }
   // Parts that were handed out to be stored.
@@ -288,6 +296,8 @@ class Node {
   // These are the owner's.
   void Handle(NodeId, const Forward&, Term) {}
   void Handle(NodeId, const ForwardReply&, Term) {}
+  void Handle(NodeId, const RenewalsRequest&, Term) {}
+  void Handle(NodeId, const Renewals&, Term) {}
 
   void RejectStale(const Message& message);
   // Whether it has heard from a leader other than `candidate`, of whatever term, within the minimum
@@ -366,11 +376,9 @@ class Node {
   void Replicate(NodeId peer, Progress& progress);
   void HandleLostMessages();
 
-  ClusterTime StampTime() const;
   Instant QuorumContact() const;
   void SendNow(NodeId to, Term term, Body body);
   void SendWhenDurable(NodeId to, Body body);
-  bool HardStateIsDurable() const { return writer_.HardStateIsDurable(); }
   void Emit(Event::Kind kind, NodeId peer, Index index, std::string text = {},
             Event::Reason reason = Event::Reason::kOther) {
     effects_.events.push_back({.kind = kind,
@@ -403,6 +411,7 @@ class Node {
   Instant went_back_{-1};         // what it had shown when it last went back
   LogWriter writer_;
   Index commit_index_;
+  ClockReading clock_;  // from the leader's heartbeats; lost in a restart
   RoleState role_;
   Instant election_deadline_ = Instant::Never();
   SpacePolicy space_;

@@ -88,6 +88,10 @@ void Tell(const ForwardReply& body, StateSink& sink) {
   sink.Text(body.text);
 }
 
+// The model checker runs no replica, so it never meets these.
+void Tell(const RenewalsRequest&, StateSink&) {}
+void Tell(const Renewals&, StateSink&) {}
+
 void Tell(const Refused& body, StateSink& sink) {
   sink.Number(static_cast<std::uint64_t>(body.reason));
   sink.Number(body.incarnation.value);

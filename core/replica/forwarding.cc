@@ -6,6 +6,8 @@
 #include <utility>
 #include <variant>
 
+#include "core/kv/codec.h"
+
 namespace lockstep {
 namespace {
 
@@ -29,6 +31,27 @@ void Forwarding::Enqueue(const Request& request, Bytes command, Requests& reques
                                        std::holds_alternative<kv::LogIn>(request.body))});
 }
 
+void Forwarding::EnqueueLeaseCall(Request request, LeaseId lease, Requests& requests) {
+  Enqueue(request, kv::EncodeCommand(kv::RenewLease{lease}, request.credentials), requests);
+  // A query is retried like any read, but unless it waits for a leader, only while there is one.
+  const bool is_query = std::holds_alternative<Read>(request.body);
+  unsent_.back().is_idempotent = unsent_.back().waits_for_leader =
+      request.waits_for_leader || is_query;
+  has_impatient_query_ = has_impatient_query_ || (is_query && !request.waits_for_leader);
+  unsent_.back().lease_call = std::make_unique<Request>(std::move(request));
+}
+
+std::optional<Request> Forwarding::TakeLeaseCall(std::uint64_t number, Requests& requests) {
+  auto found = (in_flight_.contains(number) ? in_flight_ : late_).extract(number);
+  if (found.empty() || !requests.Withdraw(found.mapped().request)) {
+    return std::nullopt;
+  }
+  Command& command = found.mapped();
+  // This member may have forwarded a keep-alive before it had learned of cluster version 7.
+  return command.lease_call != nullptr ? std::move(*command.lease_call)
+                                       : Request{.id = command.request, .body = kv::RenewLease()};
+}
+
 void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
   UpdateSeenTerm(node);
   if (size() == 0) {
@@ -50,17 +73,19 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
   if (node.now() >= late_until_) {
     RetryOrFail(std::exchange(late_, {}), "the leader has changed", node, requests);
   }
-  // The response travels on the leader's connection, whose loss is not reported here. A leader that holds the command
-  // behind a checkpoint has transferred leadership by then.
-  const Duration timeout = node.config().disk_stall_timeout + node.config().election_timeout * 2;
+  const Duration timeout = ResponseTimeout(node.config());
   CommandsByNumber timed_out;
   while (!in_flight_.empty() && node.now() >= in_flight_.begin()->second.sent + timeout) {
     timed_out.insert(in_flight_.extract(in_flight_.begin()));
   }
   RetryOrFail(std::move(timed_out), "the leader has not responded", node, requests);
   if (has_changed || node.now() >= deferred_until_) {
-    unsent_.insert(unsent_.begin(), deferred_.begin(), deferred_.end());
+    unsent_.insert(unsent_.begin(), std::make_move_iterator(deferred_.begin()),
+                   std::make_move_iterator(deferred_.end()));
     deferred_.clear();
+  }
+  if (leader == NodeId() && std::exchange(has_impatient_query_, false)) {
+    RefuseImpatientQueries(requests);
   }
   // Frees expired commands once they are more than half of all: no leader may come for long.
   if (size() > 2 * requests.size()) {
@@ -74,6 +99,17 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
   if (!unsent_.empty() && leader != NodeId() && leader != node.config().id &&
       leader != unreachable_leader_) {
     Send(std::exchange(unsent_, {}), node, requests);
+  }
+}
+
+void Forwarding::RefuseImpatientQueries(Requests& requests) {
+  for (std::deque<Command>* const queue : {&unsent_, &deferred_}) {
+    for (const Command& each : *queue) {
+      if (each.waits_for_leader && each.lease_call != nullptr &&
+          !each.lease_call->waits_for_leader && requests.IsPending(each.request)) {
+        requests.Respond(each.request, NotLeaderRefusal(NodeId()));
+      }
+    }
   }
 }
 
@@ -96,8 +132,10 @@ void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
   for (Command& command : commands) {
     if (requests.IsPending(command.request)) {  // else its deadline has passed
       ++number_;
-      messages_.push_back(
-          node.MakeMessage(sent_to_, sent_term_, raft::Forward{number_, command.command}));
+      const bool is_query =
+          command.lease_call != nullptr && std::holds_alternative<Read>(command.lease_call->body);
+      messages_.push_back(node.MakeMessage(sent_to_, sent_term_,
+                                           raft::Forward{number_, command.command, is_query}));
       command.sent = node.now();
       in_flight_.emplace(number_, std::move(command));
     }

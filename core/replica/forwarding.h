@@ -1,6 +1,9 @@
 // Forwards client commands from a follower to the leader. The leader returns the command's log position, and the
 // follower responds to the client when it applies that entry.
 //
+// From cluster version 7 on, a keep-alive has no entry, so the leader returns its result. A query for a lease's expiry
+// takes the same path.
+//
 // A command is forwarded once. If the leader changes before it has reported the log position, the connection closes, or
 // no response arrives in time, the command may or may not be in the log: its outcome is unknown.
 //
@@ -15,6 +18,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <vector>
@@ -33,10 +37,20 @@ class Forwarding {
   // Commands are numbered from `start` + 1. `start` must differ each time the node starts.
   explicit Forwarding(std::uint64_t start) : number_(start) {}
 
+  // How long a follower waits for a response. That travels on the leader's connection, whose loss is not reported to the
+  // follower. A leader that holds the command behind a checkpoint has transferred leadership by then.
+  static Duration ResponseTimeout(const raft::Config& config) {
+    return config.disk_stall_timeout + config.election_timeout * 2;
+  }
+
   // ---- At the follower
 
   // Accepts the request, and queues its command until there is a leader.
   void Enqueue(const Request& request, Bytes command, Requests& requests);
+  // The same for a keep-alive or a query of `lease`, whose request TakeLeaseCall() returns.
+  void EnqueueLeaseCall(Request request, LeaseId lease, Requests& requests);
+  // Withdraws the request of the call with this number. Returns nullopt if it is no longer pending.
+  std::optional<Request> TakeLeaseCall(std::uint64_t number, Requests& requests);
 
   // Sends queued commands, and gives up on those that timed out or went to a former leader. Call it after each input.
   void SendAndExpire(const raft::Node& node, Requests& requests);
@@ -54,6 +68,7 @@ class Forwarding {
     bool waits_for_leader = false;
     bool is_idempotent = false;  // executing it twice does no harm
     Instant sent = {};
+    std::unique_ptr<Request> lease_call = nullptr;
   };
   // If this node has become the leader, withdraws and returns the queued commands for it to propose.
   std::vector<Command> TakeQueuedIfLeader(const raft::Node& node, Requests& requests);
@@ -95,6 +110,7 @@ class Forwarding {
   using CommandsByNumber = std::map<std::uint64_t, Command>;  // by command number
 
   void UpdateSeenTerm(const raft::Node& node);
+  void RefuseImpatientQueries(Requests& requests);
   void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
   // Queues the command for a retry after a delay, or with the next leader.
   void Defer(Command command, const raft::Node& node);
@@ -111,6 +127,7 @@ class Forwarding {
   NodeId sent_to_;
   Term sent_term_;
   NodeId unreachable_leader_;
+  bool has_impatient_query_ = false;  // one without Request::waits_for_leader may be pending
 
   // The commands received in seen_term_, for deduplication: runs of consecutive numbers, by sender and first number.
   struct SeenRun {

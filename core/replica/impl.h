@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/leases/lease_authority.h"
 #include "core/memory/ledger.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/node.h"
@@ -49,11 +50,13 @@ class Replica::Impl {
         machine_(std::move(machine)),
         reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
         applier_(config.slice_units, config.load_bytes, &loads_),
+        leases_(config.bounds.renewal_window, random.Child(1).Next()),
         reads_(config.read_bytes_max, config.read_and_index_bytes_max,
                {config.slice_units, config.load_bytes, config.large_read_bytes},
                {&memory_, config.large_reads_bytes_max, config.large_read_bytes,
                 config.exclusive_read_bytes},
-               &loads_),
+               &loads_, &leases_.table()),
+        clock_(config.bounds.renewal_window),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
         pacer_(config.backlog_bytes_max, config.raft.disk_stall_timeout),
@@ -88,7 +91,9 @@ class Replica::Impl {
   }
 
   void Receive(const raft::Message& message, Instant now) {
-    node_.Receive(message, now);
+    if (node_.Receive(message, now)) {
+      leases_.Receive(message, node_);
+    }
     digests_.RecordIfIdle(machine_, node_);  // a hash of the data, to compare with peers
     digests_.Receive(message, node_);
     forwarding_.HeardFrom(message.from);
@@ -98,7 +103,11 @@ class Replica::Impl {
           ProposeForwarded({message.from, *forward}, now);
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        forwarding_.HandleReply(*reply, node_, last_started_index(), requests_);
+        if (reply->lease) {
+          HandleLeaseReply(*reply);
+        } else {
+          forwarding_.HandleReply(*reply, node_, last_started_index(), requests_);
+        }
       }
     }
     ProcessAfterInput();
@@ -239,6 +248,8 @@ class Replica::Impl {
     sizes.watch_streams = watches_.stream_count();
     sizes.value_sets = loads_.size();  // tasks that wait for values from disk
     sizes.large_reads = reads_.budget().size();
+    sizes.lease_calls = leases_.calls();
+    sizes.lease_renewals = leases_.table().size();
     return sizes;
   }
 
@@ -408,6 +419,8 @@ class Replica::Impl {
 
   // `is_confirmed` means that the applied state was current at some moment since the request arrived.
   void RouteRequest(Request request, Instant now, bool is_confirmed = false);
+  // `lease_expiry` is the leader's for Read::lease.
+  void SubmitRead(Request request, Instant now, ClusterTime lease_expiry = {});
   // Authorizes and starts a membership change or leadership transfer. Neither is authorized when an entry is applied.
   void Administer(Request request, Instant now, bool is_confirmed);
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
@@ -426,6 +439,19 @@ class Replica::Impl {
   void ProposeForwarded(Forwarding::Received received, Instant now);
   // Proposes the commands that were queued for forwarding when this node became the leader.
   void ProposeQueued();
+
+  // ---- Keep-alives and reads of a lease (impl_leases.cc)
+
+  bool RenewsInMemory() const {
+    return node_.membership().membership.rules >= raft::kRulesWithRenewalsInMemory;
+  }
+  // Passes a keep-alive or a read of a lease to the leader's LeaseAuthority.
+  void CallLeaseAuthority(Request request);
+  void CallForFollower(const Forwarding::Received& received, LeaseId lease,
+                       kv::Credentials credentials);
+  void HandleLeaseReply(const raft::ForwardReply& reply);
+  void FinishLeaseCall(Request request, const raft::LeaseReply& reply);
+  void ProceedWithLeases();
 
   // ---- Processing after each input (impl_apply.cc)
 
@@ -500,6 +526,7 @@ class Replica::Impl {
                                   ? Instant::Never()
                                   : node_.now() + config_.maintenance_interval;
   Requests requests_;
+  LeaseAuthority leases_;
   WaitingReads reads_;
   ProposedCommands proposed_;
   Administration administration_;

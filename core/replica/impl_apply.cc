@@ -27,6 +27,7 @@ void Replica::Impl::ProcessAfterInput() {
   watches_.Proceed(machine_, node_.now());
   CompactIfDue(node_.LacksSpace());  // before held commands fill the log again
   EvictSessionsIfDue();
+  ProceedWithLeases();
   ReleaseHeld();
   reads_.RetryLeaderless(node_, requests_);
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);

@@ -72,7 +72,15 @@ kv::Command TakeCommand(Request& request) {
 }
 
 Request WithCommand(Request request, kv::Command command) {
-  std::visit([&request](auto& body) { request.body = std::move(body); }, command);
+  std::visit(
+      [&request](auto& body) {
+        if constexpr (std::is_assignable_v<decltype(Request::body), decltype(body)>) {
+          request.body = std::move(body);
+        } else {
+          CORE_ASSERT(false);  // a leader's own command
+        }
+      },
+      command);
   return request;
 }
 
@@ -82,6 +90,9 @@ void Replica::Impl::Submit(Request request, Instant now) {
   CORE_ASSERT(!requests_.IsPending(request.id));
   node_.TimeIs(now);
   std::string problem = ValidateRequest(request, config_.limits);
+  const bool needs_no_write =
+      std::holds_alternative<Read>(request.body) ||
+      (std::holds_alternative<kv::RenewLease>(request.body) && RenewsInMemory());
   if (!problem.empty()) {
     requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
@@ -92,7 +103,7 @@ void Replica::Impl::Submit(Request request, Instant now) {
     requests_.Refuse(request.id, RefusalKind::kOverloaded,
                      "the deadline passed before the request began");
   } else if (node_.role() != raft::Role::kLeader && NeedsNewEntries(request) &&
-             (node_.DiskStalls() ||
+             ((needs_no_write ? node_.DiskHoldsBack() : node_.DiskStalls()) ||
               (CheckpointStalls(now) && std::holds_alternative<kv::Transact>(request.body)))) {
     requests_.Respond(request.id, Refusal{.kind = RefusalKind::kNotLeader,
                                           .leader = node_.leader(),
@@ -128,12 +139,13 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
       }
       return;
     }
-    // After a restart, a local read needs the log to be replayed up to the state that was served before. EndsAt()
-    // returns that index if it is known to be committed and is not applied yet. With nullopt, the read needs the
-    // leader's confirmation.
-    reads_.Submit(std::move(request), node_,
-                  MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()), now,
-                  requests_);
+    if (read->lease && read->consistency != Consistency::kSerializable && RenewsInMemory()) {
+      CallLeaseAuthority(std::move(request));
+    } else {
+      SubmitRead(std::move(request), now);
+    }
+  } else if (std::holds_alternative<kv::RenewLease>(request.body) && RenewsInMemory()) {
+    CallLeaseAuthority(std::move(request));
   } else if (std::holds_alternative<raft::MembershipChange>(request.body) ||
              std::holds_alternative<TransferLeadership>(request.body)) {
     Administer(std::move(request), now, is_confirmed);
@@ -145,6 +157,15 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
   } else {
     AdmitCommand(std::move(request), now, is_confirmed);
   }
+}
+
+// After a restart, a local read needs the log to be replayed up to the state that was served before. EndsAt() returns
+// that index if it is known to be committed and is not applied yet. With nullopt, the read needs the leader's
+// confirmation.
+void Replica::Impl::SubmitRead(Request request, Instant now, ClusterTime lease_expiry) {
+  reads_.Submit(std::move(request), node_,
+                MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()), now,
+                requests_, lease_expiry);
 }
 
 void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) {
@@ -344,14 +365,18 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) cons
 void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now) {
   // Saves decoding the whole queue after each commit. A command for a lease is far shorter.
   constexpr std::size_t kShortCommandBytes = 1024;
-  if (IsLogFull() &&
-      (!lets_renewals_pass_ || received.forward.command.size() > kShortCommandBytes)) {
+  if (IsLogFull() && received.forward.command.size() > kShortCommandBytes) {
     return forwarding_.Hold(std::move(received), node_);
   }
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};
   kv::Credentials credentials;
   const std::optional<kv::Command> command =
       kv::DecodeForwarded(received.forward.command.view(), &credentials);
+  if (const auto* const renew = command ? std::get_if<kv::RenewLease>(&*command) : nullptr;
+      renew != nullptr && node_.role() == raft::Role::kLeader &&
+      (RenewsInMemory() || received.forward.is_query)) {
+    return CallForFollower(received, renew->lease, std::move(credentials));
+  }
   if (BlocksWrites() && command && std::holds_alternative<kv::Transact>(*command)) {
     return forwarding_.Hold(std::move(received), node_);
   }
@@ -396,6 +421,10 @@ void Replica::Impl::VisitPending(const std::function<void(RequestId, RequestPhas
 
 void Replica::Impl::ProposeQueued() {
   for (const Forwarding::Command& queued : forwarding_.TakeQueuedIfLeader(node_, requests_)) {
+    if (queued.lease_call != nullptr) {
+      RouteRequest(std::move(*queued.lease_call), node_.now(), /*is_confirmed=*/true);
+      continue;
+    }
     Request request{.id = queued.request,
                     .deadline = queued.deadline,
                     .body = {},

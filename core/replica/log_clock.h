@@ -1,8 +1,12 @@
 // Decides when the leader writes a tick: an empty entry that advances cluster time.
 //
-// Sessions and leases expire by the timestamps of log entries, and compaction advances with each entry. So the leader
-// of an idle cluster must write a tick when either is due. A leader change loses the time since the last entry, so the
-// leader also ticks every 0.7 s while anything can expire.
+// Sessions and tokens expire by the timestamps of log entries, and compaction advances with each entry. So the leader
+// of an idle cluster must write a tick when either is due.
+//
+// Heartbeats carry cluster time, but a restart of all members loses the time since the last entry. To bound that, the
+// leader also ticks while anything can expire, at least once in a renewal window. If something has outlived an earlier
+// leader, the interval starts at 0.7 s and doubles, so that repeated restarts cannot stop the clock. Below cluster
+// version 7, only entries carry the time, and the interval stays at 0.7 s.
 
 #ifndef LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 #define LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
@@ -16,6 +20,8 @@ namespace lockstep {
 
 class LogClock {
  public:
+  explicit LogClock(Duration renewal_window) : interval_max_(renewal_window) {}
+
   // Returns when the next tick is due, or Instant::Never().
   Instant NextTick(const raft::Node& node, kv::Machine& machine);
 
@@ -28,13 +34,21 @@ class LogClock {
   // Records that the tick's proposal was refused. It is retried after `pause`.
   void Refused(Instant now, Duration pause) { retry_at_ = now + pause; }
 
-  // Estimates cluster time: the timestamp of the last entry, plus the local time since NextTick() first saw it.
+  // Estimates cluster time: the latest that the node knows, plus the local time since NextTick() first saw that.
   ClusterTime Now(const raft::Node& node) const;
 
  private:
-  raft::LogPosition written_;  // the log's last entry at the last NextTick()
-  Instant written_at_;         // when NextTick() first saw that entry
-  Instant expiry_at_;          // of the first session or lease, by the local clock
+  Duration Interval(const raft::Node& node, const kv::Machine& machine) const;
+
+  Duration interval_max_;
+  Term led_;           // the last term in which this node has applied an entry as the leader
+  Instant led_since_;  // when it applied the first
+  bool has_inherited_ = false;  // something could expire then
+  ClusterTime known_;           // Node::cluster_time() at the last NextTick()
+  Instant known_at_;            // when NextTick() first saw that, or a new entry
+  raft::LogPosition written_;   // the log's last entry at the last NextTick()
+  Instant written_at_;          // when NextTick() first saw that entry
+  Instant expiry_at_;           // of the first session or token, by the local clock
   // The earliest times for the next expiry tick, and for any tick.
   Instant next_expiry_tick_;
   Instant retry_at_;

@@ -70,6 +70,7 @@ Status StatusOf(const raft::Node& node, Instant now) {
 }  // namespace
 
 Effects Replica::Impl::TakeEffects() {
+  std::vector<raft::Message> about_leases = leases_.TakeMessages(node_);
   raft::NodeEffects from_node = node_.TakeEffects();
   if (node_.role() != raft::Role::kLeader) {
     ReleaseForwards();  // a leader that is removed steps down in that call
@@ -90,6 +91,8 @@ Effects Replica::Impl::TakeEffects() {
   digests_.AttachDigests(from_node.messages, node_);
   RequestCommitNotices(from_node.messages);
   forwarding_.PrependMessages(from_node.messages);
+  // After the heartbeats, from which a follower learns who leads.
+  std::ranges::move(about_leases, std::back_inserter(from_node.messages));
   lag_.Update(node_, applied());
   const bool was_awaiting_memory = AwaitsLentMemory();
   const bool has_more_work = CanApply() || MayInstall() || reads_.HasWork(machine_);
@@ -139,8 +142,9 @@ Effects Replica::Impl::TakeEffects() {
     effects.deadline = std::min(effects.deadline, node_.now() + Milliseconds(10));
   }
   effects.deadline =
-      std::min(effects.deadline,
-               std::max(std::min(next_maintenance_, PacerDeadline()), node_.now() + Duration{1}));
+      std::min(effects.deadline, std::max(std::min({next_maintenance_, PacerDeadline(),
+                                                    leases_.NextDeadline(node_, machine_)}),
+                                          node_.now() + Duration{1}));
   if (administration_.must_remove_self() || reads_.MustRetryLeaderless(node_) ||
       reads_.has_resumed() || has_more_work) {
     effects.deadline = node_.now() + Duration{1};  // at once
@@ -166,6 +170,7 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.loaded_values = loads_.loaded_values();
   status.is_replaying = !replay_.is_done();
   status.is_disk_stalled = node_.DiskStalls();
+  status.is_held_back_by_disk = node_.DiskHoldsBack();
   status.is_checkpoint_stalled = CheckpointStalls(now);
   status.is_lagging = status.leader != NodeId() && lag_.IsLagging(now);
   for (PeerStatus& peer : status.peers) {

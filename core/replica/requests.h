@@ -56,6 +56,7 @@ struct AwaitsRead {
   // `resumes` is a write, and first gets memory for the result of `read.transaction`.
   bool reserves_result = false;
   bool returns_range = true;
+  ClusterTime lease_expiry = {};  // of `read.lease`, by the leader's renewals in memory
 };
 
 // A command is being forwarded to the leader, or is held before it is proposed.

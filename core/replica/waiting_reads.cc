@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -82,9 +83,34 @@ Refusal ResponseTooLarge(std::string text) {
           .is_response_too_large = true};
 }
 
+// Postpones the expiries in `result` by the renewals in memory, and sorts the leases again.
+kv::Task<> AddRenewals(const kv::Leases& leases, const RenewalTable& renewals, ClusterTime known,
+                       kv::Work& work, ReadResult* result) {
+  std::map<kv::Leases::Expiry, kv::LeaseInfo> sorted;
+  for (kv::LeaseInfo& lease : result->leases) {
+    co_await work.Pause();
+    work.Spend(1);
+    kv::LeaseRow row = *leases.Find(lease.lease);
+    const ClusterTime renewed = std::max(known, renewals.ExpiryOf(row));
+    // This member's estimate of cluster time trails the leader's clock.
+    row.renewed = result->now;
+    lease.ends = std::max(lease.ends, std::min(renewed, kv::Leases::ExpiryOf(row).at));
+    sorted.emplace(kv::Leases::Expiry{lease.ends, lease.lease}, std::move(lease));
+  }
+  for (kv::LeaseInfo& lease : result->leases) {
+    co_await work.Pause();
+    work.Spend(1);
+    lease = std::move(sorted.extract(sorted.begin()).mapped());
+  }
+  co_return {};
+}
+
 // Fills `result` from the state, or returns an error.
-kv::Task<std::optional<kv::CommandError>> ExecuteRead(const Read& read, const kv::Machine& machine,
-                                                      kv::Work& work, ReadResult* result) {
+kv::Task<std::optional<kv::CommandError>> ExecuteRead(const AwaitsRead& awaited,
+                                                      const kv::Machine& machine,
+                                                      const RenewalTable& renewals, kv::Work& work,
+                                                      ReadResult* result) {
+  const Read& read = awaited.read;
   const kv::Store& store = machine.store();
   std::optional<kv::CommandError> error;
   work.CountItem();
@@ -109,6 +135,9 @@ kv::Task<std::optional<kv::CommandError>> ExecuteRead(const Read& read, const kv
     co_await store.leases().List(work, &result->leases);
   } else if (read.lease) {
     co_await store.leases().Describe(*read.lease, !read.without_keys, work, &result->leases);
+  }
+  if (!result->leases.empty()) {
+    co_await AddRenewals(store.leases(), renewals, awaited.lease_expiry, work, result);
   }
   result->keys.reserve(read.keys.size());
   for (const std::string& key : read.keys) {
@@ -148,12 +177,14 @@ struct WaitingReads::Running {
 };
 
 WaitingReads::WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-                           const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads)
+                           const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads,
+                           const RenewalTable* renewals)
     : response_bytes_max_(response_bytes_max),
       read_and_index_bytes_max_(read_and_index_bytes_max),
       limits_(limits),
       budget_(std::move(budget)),
       loads_(loads),
+      renewals_(renewals),
       short_slice_(limits.slice),
       long_slice_(limits.slice) {}
 
@@ -168,12 +199,13 @@ std::uint64_t PayloadOf(const ReadResult& result) {
 }
 
 void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index> applied,
-                          Instant now, Requests& requests) {
+                          Instant now, Requests& requests, ClusterTime lease_expiry) {
   AwaitsRead awaited{.read = std::get<Read>(std::move(request.body)),
                      .waits_for_leader = request.waits_for_leader,
                      .credentials = std::move(request.credentials),
                      .client = request.client,
-                     .running_deadline = request.running_deadline};
+                     .running_deadline = request.running_deadline,
+                     .lease_expiry = lease_expiry};
   std::optional<Index> read_index;  // the read index, if it is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
@@ -502,14 +534,15 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->blocks_apply = awaited->was_preempted;
     running->result.revision = machine.revision();
     running->result.path = awaited->path;
+    running->result.now = now;
     if (awaited->read.auth && awaited->read.auth->kind == kv::AuthQuery::Kind::kRequireUser) {
       // The user's name, for a call that outlives its token.
       running->result.auth.names.emplace_back(
           machine.Authorize(awaited->credentials).sender().name);
     }
-    running->task = awaited->reserves_result
-                        ? ReserveResult(awaited->read, machine, running->work)
-                        : ExecuteRead(awaited->read, machine, running->work, &running->result);
+    running->task = awaited->reserves_result ? ReserveResult(awaited->read, machine, running->work)
+                                             : ExecuteRead(*awaited, machine, *renewals_,
+                                                           running->work, &running->result);
   }
   running->result.now = now;
   const bool is_admitted = Admit(id, *awaited, *running, requests);

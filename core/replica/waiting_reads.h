@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/leases/renewal_table.h"
 #include "core/memory/queue.h"
 #include "core/raft/node.h"
 #include "core/replica/requests.h"
@@ -29,9 +30,10 @@ namespace lockstep {
 class WaitingReads {
  public:
   // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` caps the memory of a
-  // very large read plus that of the key index; 0 means unlimited. `loads` must outlive this.
+  // very large read plus that of the key index; 0 means unlimited. `loads` and `renewals` must outlive this.
   WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-               const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads);
+               const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads,
+               const RenewalTable* renewals);
   WaitingReads(const WaitingReads&) = delete;
   WaitingReads& operator=(const WaitingReads&) = delete;
   ~WaitingReads();
@@ -39,7 +41,7 @@ class WaitingReads {
   // Accepts or refuses a read. If `applied` is nullopt, even a serializable read needs the leader's confirmation.
   // REQUIRES: the body of `request` is a Read.
   void Submit(Request request, raft::Node& node, std::optional<Index> applied, Instant now,
-              Requests& requests);
+              Requests& requests, ClusterTime lease_expiry);
 
   // Serves the serializable reads that wait for the leader's confirmation at `applied` instead. That needs no leader,
   // and the leader's index may be a whole snapshot away.
@@ -122,6 +124,7 @@ class WaitingReads {
   kv::Work::Limits limits_;
   MemoryQueue budget_;
   ValueLoads* loads_;
+  const RenewalTable* renewals_;
   // Long reads have a slice of their own, so that they do not delay short ones.
   Slice short_slice_;
   Slice long_slice_;

@@ -170,6 +170,8 @@ namespace lockstep::sim {
   PROBE(kWatchOfCompacted, "watch ended because its history is compacted") \
   PROBE(kWatchGotProgress, "watch told of its progress") \
   PROBE(kWatchProgressRequested, "progress of a stream of watches told when asked") \
+  PROBE(kKeepAliveLogged, "keep-alive appended after the renewal window") \
+  PROBE(kRenewalsRecorded, "renewals in memory written to the log") \
   PROBE(kLeaseEndedWithin10Ms, "lease ended within 10 ms of its time") \
   PROBE(kLeaseEndedWithin100Ms, "lease ended 10 to 100 ms after its time") \
   PROBE(kLeaseEndedWithinASecond, "lease ended 100 ms to a second after its time") \

@@ -135,6 +135,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddRefusalCheckers();
   AddWatchCheckers();
   AddSessionCheckers();
+  AddLeaseCheckers(judge);
   AddDigestCheckers();
   AddDiskCheckers();
   AddSnapshotCheckers();

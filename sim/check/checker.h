@@ -86,6 +86,7 @@ class Checkers {
   void AddRefusalCheckers();
   void AddWatchCheckers();
   void AddSessionCheckers();
+  void AddLeaseCheckers(Judge& judge);
   void AddDigestCheckers();
   void AddDiskCheckers();
   void AddSnapshotCheckers();

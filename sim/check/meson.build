@@ -6,6 +6,7 @@ sim_src += files(
   'judge/safety.cc',
   'kv/commands.cc',
   'kv/digests.cc',
+  'kv/leases.cc',
   'kv/reads.cc',
   'kv/refusals.cc',
   'kv/sessions.cc',

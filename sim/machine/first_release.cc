@@ -44,6 +44,15 @@ bool IsReadable(const raft::SnapshotPart& chunk) {
          });
 }
 
+bool IsAboutRenewals(const raft::Message& message) {
+  const auto* const forward = std::get_if<raft::Forward>(&message.body);
+  const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
+  return std::holds_alternative<raft::Renewals>(message.body) ||
+         std::holds_alternative<raft::RenewalsRequest>(message.body) ||
+         (forward != nullptr && forward->is_query) ||
+         (reply != nullptr && reply->lease.has_value());
+}
+
 [[noreturn]] void FailUnreadable(const raft::Message& message, const std::string& what,
                                  const char* release = "the first release") {
   throw Violation("compatibility",
@@ -64,7 +73,9 @@ void AsFirstRelease(raft::Message* message) {
 }
 
 void CheckFirstReleaseReads(const raft::Message& message) {
-  if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+  if (IsAboutRenewals(message)) {
+    FailUnreadable(message, "a message about renewals in memory");
+  } else if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     for (const raft::Entry& entry : append->entries) {
       if (!IsReadable(entry, 1)) {
         FailUnreadable(message, "the entry at index " + std::to_string(entry.index.value));
@@ -82,7 +93,7 @@ void CheckFirstReleaseReads(const raft::Message& message) {
 }
 
 void CheckOlderVersionReads(const raft::Message& message, std::uint32_t version) {
-  bool is_readable = true;
+  bool is_readable = !IsAboutRenewals(message);
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     is_readable = std::ranges::all_of(append->entries, [version](const raft::Entry& entry) {
       return IsReadable(entry, version);
@@ -96,7 +107,9 @@ void CheckOlderVersionReads(const raft::Message& message, std::uint32_t version)
   }
   if (!is_readable) {
     FailUnreadable(message, "data of a later cluster version",
-                   version == raft::kRulesOfRelease02 ? "release 0.2" : "release 0.3");
+                   version == raft::kRulesOfRelease02   ? "release 0.2"
+                   : version == raft::kRulesOfRelease03 ? "release 0.3"
+                                                        : "release 0.4");
   }
 }
 

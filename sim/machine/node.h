@@ -196,7 +196,9 @@ class SimNode final : private Machine::Owner {
   }
   bool BeganWithOlderVersion() const { return settings_.upgrade >= 3 && number().value % 2 == 0; }
   std::uint32_t older_version() const {
-    return settings_.upgrade == 3 ? raft::kRulesOfRelease02 : raft::kRulesOfRelease03;
+    return settings_.upgrade == 3   ? raft::kRulesOfRelease02
+           : settings_.upgrade == 4 ? raft::kRulesOfRelease03
+                                    : raft::kRulesOfRelease04;
   }
   bool is_permanently_down() const {
     return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax;

@@ -63,6 +63,7 @@ enum class ClientAction : std::uint8_t {
   kIdleKeepAlive,
   kUsage,
   kLastingClient,
+  kHeldLease,
 };
 
 // A busy client queues the operation.

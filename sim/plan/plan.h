@@ -105,6 +105,7 @@ struct Settings {
   std::int64_t jwt = 0;  // 0 or 1: logins get a JWT
 
   // kv::Bounds.
+  std::int64_t renewal_window_us = kCoreDefaults.bounds.renewal_window.ns / 1000;
   std::int64_t sessions_max = kCoreDefaults.bounds.sessions_max;
   std::int64_t unacknowledged_replies_max = kCoreDefaults.bounds.unacknowledged_replies_max;
   std::int64_t unacknowledged_reply_bytes_max = kCoreDefaults.bounds.unacknowledged_reply_bytes_max;

@@ -140,7 +140,11 @@ std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Refer
                        granted->time_to_live.ns / Milliseconds(1).ns, " ms"));
     } else if (std::holds_alternative<kv::LeaseRenewed>(*result)) {
       add("renew", {}, Describe(entry));
-    } else if (std::holds_alternative<kv::LeaseRevoked>(*result)) {
+    } else if (const std::optional<kv::Command> command =
+                   std::holds_alternative<kv::LeaseRevoked>(*result)
+                       ? kv::DecodeCommand(entry.payload.view())
+                       : std::nullopt;
+               command && std::holds_alternative<kv::RevokeLease>(*command)) {
       add("revoke", {}, Describe(entry));
     } else if (std::holds_alternative<kv::Compacted>(*result)) {
       add("compact", {}, Describe(entry));

@@ -71,7 +71,21 @@ std::string BodyText(const raft::Forward& body) {
 
 std::string BodyText(const raft::ForwardReply& body) {
   return "ForwardReply number=" + Number(body.number) +
-         (body.refusal == 0 ? " position=" + Describe(body.position) : " refused: " + body.text);
+         (body.lease          ? " lease"
+          : body.refusal == 0 ? " position=" + Describe(body.position)
+                              : " refused: " + body.text);
+}
+
+std::string BodyText(const raft::RenewalsRequest& body) {
+  return absl::StrCat("RenewalsRequest number=", body.number, " table=", body.term.value,
+                      " after=", body.after.value, " current=", body.current_at.value);
+}
+
+std::string BodyText(const raft::Renewals& body) {
+  return absl::StrCat("Renewals number=", body.number, " table=", body.term.value,
+                      " after=", body.after.value, " until=", body.until.value,
+                      " leases=", body.renewals.size(), body.is_last ? " last" : "",
+                      body.unknown_until ? "" : " incomplete");
 }
 
 std::string BodyText(const raft::ReadIndexReply& body) {
@@ -184,6 +198,15 @@ std::string BodyText(const kv::SetAlarm& set) {
 
 std::string BodyText(const kv::CloseSession& close) {
   return "close session " + Number(close.session.value);
+}
+
+std::string BodyText(const kv::RecordRenewals& record) {
+  return "record the renewals of " + Number(record.renewals.size()) + " leases";
+}
+
+std::string BodyText(const kv::ExpireLeases& expire) {
+  return expire.leases.size() == 1 ? "expire " + LeaseName(expire.leases.front())
+                                   : "expire " + Number(expire.leases.size()) + " leases";
 }
 
 std::string BodyText(const kv::OpenSession&) { return "open a session"; }

@@ -16,6 +16,7 @@ sim_cold_src += files(
   'scripts/generated_scripts.cc',
   'scripts/import_script.cc',
   'scripts/inspect_script.cc',
+  'scripts/held_lease_script.cc',
   'scripts/lasting_scripts.cc',
   'scripts/library_admin_scripts.cc',
   'scripts/library_client.cc',

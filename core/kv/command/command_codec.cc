@@ -40,7 +40,8 @@ constexpr unsigned kBodyFields[] = {
     format::Command::kGrantLeaseFieldNumber,   format::Command::kRevokeLeaseFieldNumber,
     format::Command::kRenewLeaseFieldNumber,   format::Command::kAuthChangeFieldNumber,
     format::Command::kLogInFieldNumber,        format::Command::kRenewTokenFieldNumber,
-    format::Command::kSetAlarmFieldNumber};
+    format::Command::kSetAlarmFieldNumber,     format::Command::kRecordRenewalsFieldNumber,
+    format::Command::kExpireLeasesFieldNumber};
 static_assert(std::size(kBodyFields) == std::variant_size_v<Command>);
 
 // Allocates nothing: the view of a range or a nested transaction has only its kind.
@@ -89,6 +90,8 @@ std::uint32_t VersionOfBody(const AuthChange&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const LogIn&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const RecordRenewals&) { return raft::kRulesWithRenewalsInMemory; }
+std::uint32_t VersionOfBody(const ExpireLeases&) { return raft::kRulesWithRenewalsInMemory; }
 
 std::uint32_t VersionOfOperation(const OperationView& operation) {
   if (operation.is_compressed) return raft::kRulesWithCompressedValues;
@@ -206,6 +209,21 @@ class CommandWriter {
 
   void Write(const RenewLease& renew) {
     out_.Number(format::RenewLease::kLeaseFieldNumber, renew.lease.value);
+  }
+
+  void Write(const LeaseRenewal& renewal) {
+    out_.Number(format::Renewal::kLeaseFieldNumber, renewal.lease.value)
+        .Number(format::Renewal::kClusterTimeNsFieldNumber, renewal.time.value);
+  }
+
+  void Write(const RecordRenewals& record) {
+    WriteMessages(format::RecordRenewals::kRenewalsFieldNumber, record.renewals);
+  }
+
+  void Write(const ExpireLeases& expire) {
+    for (const LeaseId lease : expire.leases) {
+      WriteMessage(format::ExpireLeases::kLeasesFieldNumber, RevokeLease{lease});
+    }
   }
 
   void Write(const Transact& transact) {
@@ -466,6 +484,27 @@ bool Parse(CanonicalReader in, RevokeLease& revoke) {
 
 bool Parse(CanonicalReader in, RenewLease& renew) {
   renew.lease = {in.Number(format::RenewLease::kLeaseFieldNumber)};
+  return in.Done();
+}
+
+bool Parse(CanonicalReader in, RecordRenewals& record) {
+  while (const auto bytes = in.Present(format::RecordRenewals::kRenewalsFieldNumber)) {
+    CanonicalReader fields(*bytes);
+    LeaseRenewal& renewal = record.renewals.emplace_back();
+    renewal.lease = {fields.Number(format::Renewal::kLeaseFieldNumber)};
+    renewal.time = {fields.Number(format::Renewal::kClusterTimeNsFieldNumber)};
+    if (!fields.Done() || record.renewals.size() > kCommandOperationsMax) return false;
+  }
+  return in.Done();
+}
+
+bool Parse(CanonicalReader in, ExpireLeases& expire) {
+  while (const auto bytes = in.Present(format::ExpireLeases::kLeasesFieldNumber)) {
+    RevokeLease each;
+    if (!Parse(CanonicalReader(*bytes), each) || expire.leases.size() == kCommandOperationsMax)
+      return false;
+    expire.leases.push_back(each.lease);
+  }
   return in.Done();
 }
 

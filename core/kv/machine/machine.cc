@@ -150,10 +150,13 @@ const TransactionView* Machine::TransactionAhead(std::size_t entries) {
 
 // Most entries are one put, and need not pay for a summary.
 bool Machine::MayPause(const CommandView* command, ClusterTime time) const {
-  if (store_.leases().FirstExpired(time).has_value()) return true;
+  if (ExpiresLeasesAt(time)) return true;
   if (command == nullptr) return false;
   const auto* transact = std::get_if<TransactView>(command);
-  if (transact == nullptr) return std::holds_alternative<RevokeLease>(*command);
+  if (transact == nullptr) {
+    return std::holds_alternative<RevokeLease>(*command) ||
+           std::holds_alternative<ExpireLeases>(*command);
+  }
   const TransactionView& transaction = transact->transaction;
   return transact->invocation.has_value() || !transaction.is_plain || transaction.then.size() > 1 ||
          transaction.otherwise.size() > 1 || !cache().has_all() ||
@@ -200,7 +203,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
   // Before the command: whether its session has ended is a matter of the log alone.
   sessions_.EndExpired(time_);
   auth_.ExpireTokens(time_);
-  if (store_.leases().FirstExpired(time_).has_value()) {
+  if (ExpiresLeasesAt(time_)) {
     const Revision before_expiry = store_.revision();
     co_await store_.EndLeases(time_, work);
     if (audit != nullptr) {
@@ -231,7 +234,9 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
       result = co_await Execute(*command, credentials, user, is_awaited, work);
     }
     if (audit != nullptr) {
-      co_await AuditKeys(store_, before, applied_index_, user, /*expires=*/false, work, audit);
+      const bool expires = std::holds_alternative<ExpireLeases>(*command);
+      co_await AuditKeys(store_, before, applied_index_, expires ? std::string_view() : user,
+                         expires, work, audit);
       if (!std::holds_alternative<CommandError>(*result))
         AuditCommand(*command, store_.revision(), applied_index_, user, audit);
     }
@@ -274,9 +279,9 @@ std::optional<CommandError> Machine::Refuses(const CommandView& command,
 }
 
 std::optional<ClusterTime> Machine::NextExpiry() {
-  std::optional<ClusterTime> first;
-  for (const std::optional<ClusterTime> next :
-       {sessions_.NextExpiry(), store_.leases().NextExpiry(), auth_.NextExpiry()}) {
+  std::optional<ClusterTime> first =
+      rules() < raft::kRulesWithRenewalsInMemory ? store_.leases().NextExpiry() : std::nullopt;
+  for (const std::optional<ClusterTime> next : {sessions_.NextExpiry(), auth_.NextExpiry()}) {
     if (next.has_value() && (!first.has_value() || *next < *first)) first = next;
   }
   return first;
@@ -350,6 +355,12 @@ Task<CommandResult> Machine::Execute(const CommandView& command, const Credentia
   }
   if (const auto* revoke = std::get_if<RevokeLease>(&command)) return store_.Execute(*revoke, work);
   if (const auto* renew = std::get_if<RenewLease>(&command)) return store_.Execute(*renew, time_);
+  if (const auto* record = std::get_if<RecordRenewals>(&command)) {
+    return store_.Execute(*record, time_, work);
+  }
+  if (const auto* expire = std::get_if<ExpireLeases>(&command)) {
+    return store_.Execute(*expire, time_, work);
+  }
   return Administer(command, credentials);
 }
 

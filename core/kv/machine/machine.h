@@ -120,8 +120,8 @@ class Machine {
   // As in the configuration in force.
   std::uint32_t rules() const { return membership_.membership.rules; }
 
-  // The cluster time at which the next session, lease or token ends, unless it is used: the first entry that
-  // is stamped with it, or later, ends it. Nullopt without any.
+  // The cluster time at which the next session or token ends, unless it is used: the first entry that
+  // is stamped with it, or later, ends it. Below cluster version 7, leases end like that too. Nullopt without any.
   std::optional<ClusterTime> NextExpiry();
 
   // Whether the state fits state.db. Under rules 1 a single reply may be too large for a row: there
@@ -159,6 +159,11 @@ class Machine {
   Task<CommandResult> Execute(const CommandView& command, const Credentials& credentials,
                               std::string_view user, bool is_awaited, Work& work);
   void ApplyMembership(Index index, const Bytes& payload);
+  // Whether the time of an entry alone lets a lease expire.
+  bool ExpiresLeasesAt(ClusterTime time) const {
+    return rules() < raft::kRulesWithRenewalsInMemory &&
+           store_.leases().FirstExpired(time).has_value();
+  }
   bool MayPause(const CommandView* command, ClusterTime time) const;
   CommandResult Administer(const CommandView& command, const Credentials& credentials);
 

@@ -122,6 +122,11 @@ std::optional<ClusterTime> Leases::NextExpiry() const {
   return expiries_.empty() ? std::nullopt : std::optional(expiries_.begin()->at);
 }
 
+std::optional<Leases::Expiry> Leases::ExpiryAfter(const Expiry& expiry) const {
+  const auto next = expiries_.upper_bound(expiry);
+  return next == expiries_.end() ? std::nullopt : std::optional(*next);
+}
+
 Task<> Leases::Describe(LeaseId lease, bool with_keys, Work& work,
                         std::vector<LeaseInfo>* to) const {
   const auto found = leases_.find(lease);

@@ -1,5 +1,5 @@
-// Leases and their attached keys. Leases expire by cluster time, so all replicas expire a lease at the same entry. Each
-// lease is stored as a row, whose number is the index of the entry that granted it.
+// Leases and their attached keys, as the log has them: without the renewals that are only in memory
+// (core/leases/renewal_table.h). Each lease is stored as a row, whose number is the index of the entry that granted it.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_LEASES_H_
 #define LOCKSTEP_CORE_KV_MVCC_LEASES_H_
@@ -26,6 +26,12 @@ namespace lockstep::kv {
 class Leases {
  public:
   using Keys = std::set<std::string_view>;
+  struct Expiry {
+    ClusterTime at;
+    LeaseId lease;
+    friend auto operator<=>(const Expiry&, const Expiry&) = default;
+  };
+  static Expiry ExpiryOf(const LeaseRow& row);
 
   Leases() = default;
   Leases(Leases&&) = default;
@@ -57,6 +63,8 @@ class Leases {
   // Returns the lease that expired first, if any has expired at `now`.
   std::optional<LeaseId> FirstExpired(ClusterTime now) const;
   std::optional<ClusterTime> NextExpiry() const;
+  // Returns the first expiry that is ordered after `expiry`.
+  std::optional<Expiry> ExpiryAfter(const Expiry& expiry) const;
 
   // Appends the lease to `to`, if it exists. REQUIRES, also for List(): no lease changes while the task is paused.
   Task<> Describe(LeaseId lease, bool with_keys, Work& work, std::vector<LeaseInfo>* to) const;
@@ -77,9 +85,9 @@ class Leases {
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
   std::size_t size() const { return leases_.size(); }
   std::size_t key_count() const { return key_count_; }
-  // The memory of the leases, and of their lists of keys.
+  // The memory of the leases, of their renewals in memory, and of their lists of keys.
   std::size_t bytes() const { return kLeaseBytes * size() + kAttachedKeyBytes * key_count_; }
-  static constexpr std::size_t kLeaseBytes = 256;
+  static constexpr std::size_t kLeaseBytes = 320;
   static constexpr std::size_t kAttachedKeyBytes = 48;
 
  private:
@@ -93,11 +101,6 @@ class Leases {
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return ChecksumOf(key); }
   };
-  struct Expiry {
-    ClusterTime at;
-    LeaseId lease;
-    friend auto operator<=>(const Expiry&, const Expiry&) = default;
-  };
 
   static std::string_view BytesOf(const LeaseId& lease) {
     return {reinterpret_cast<const char*>(&lease.value), sizeof lease.value};
@@ -106,7 +109,6 @@ class Leases {
     Lease* const* const found = index_.Find(BytesOf(lease));
     return found == nullptr ? nullptr : *found;
   }
-  static Expiry ExpiryOf(const LeaseRow& row);
   void Add(const LeaseRow& row);
   void MarkChanged(Lease& lease);
 

@@ -534,6 +534,26 @@ CommandResult Store::Execute(const RenewLease& command, ClusterTime now) {
   return LeaseRenewed{leases_.Find(command.lease)->time_to_live, revision_};
 }
 
+CommandResult Store::Execute(const RecordRenewals& command, ClusterTime now, Work& work) {
+  for (const auto& [lease, time] : command.renewals) {
+    if (const LeaseRow* const row = leases_.Find(lease); row != nullptr && row->renewed < time) {
+      leases_.Renew(lease, std::min(time, now));
+    }
+  }
+  work.Spend(command.renewals.size());
+  return LeaseRenewed{Duration(), revision_};
+}
+
+Task<CommandResult> Store::Execute(const ExpireLeases& command, ClusterTime now, Work& work) {
+  for (const LeaseId lease : command.leases) {
+    co_await work.Pause();
+    work.CountItem();
+    const LeaseRow* const row = leases_.Find(lease);
+    if (row != nullptr && Leases::ExpiryOf(*row).at <= now) co_await End(lease, work);
+  }
+  co_return LeaseRevoked{revision_};
+}
+
 Task<> Store::EndLeases(ClusterTime now, Work& work) {
   while (const std::optional<LeaseId> lease = leases_.FirstExpired(now)) {
     co_await work.Pause();

@@ -82,6 +82,8 @@ class Store {
   CommandResult Execute(const GrantLease& command, Index number, ClusterTime now);
   Task<CommandResult> Execute(const RevokeLease& command, Work& work);
   CommandResult Execute(const RenewLease& command, ClusterTime now);
+  CommandResult Execute(const RecordRenewals& command, ClusterTime now, Work& work);
+  Task<CommandResult> Execute(const ExpireLeases& command, ClusterTime now, Work& work);
 
   // Ends each lease whose time has come, and deletes its keys in a revision of its own.
   Task<> EndLeases(ClusterTime now, Work& work);

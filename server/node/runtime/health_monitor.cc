@@ -88,7 +88,7 @@ void HealthMonitor::CheckStatus() {
     LogDiagnostics(*status);
   }
   // If only a checkpoint is stalled, the node's watches are still current.
-  const bool stalled = status && status->role != Role::kLeader && status->is_disk_stalled;
+  const bool stalled = status && status->role != Role::kLeader && status->is_held_back_by_disk;
   if (std::exchange(stalled_, stalled) != stalled) {
     callbacks_.set_stalled(stalled);
   }

@@ -55,9 +55,17 @@ void LeaseKeepAlive(ApiStep& step, const pb::LeaseKeepAliveRequest& request,
   RequireAccess(step, Need::kWrite, request.id());
   step.AllowLaterHeader(response);
   response.set_id(request.id());
-  if (step.before.Lease(request.id()).has_value()) {
-    response.set_ttl(ExpectStarted(step, request.id()));
+  const std::optional<ModelStore::Lease> lease = step.before.Lease(request.id());
+  if (!step.before.RenewsInMemory()) {
+    response.set_ttl(lease.has_value() ? ExpectStarted(step, request.id()) : 0);
+    return;
   }
+  // sim/check/kv/leases.cc checks the effect. As in etcd, the header has the member's own revision.
+  response.set_ttl(lease.has_value() ? lease->time_to_live.ns / kSecondNs : 0);
+  const auto oldest =
+      static_cast<std::int64_t>(step.before.reference.RevisionAt(step.call.first_local).value);
+  response.mutable_header()->set_revision(std::min(
+      std::max(step.Observed(response).header().revision(), oldest), response.header().revision()));
 }
 
 void LeaseTimeToLive(ApiStep& step, const pb::LeaseTimeToLiveRequest& request,
@@ -67,8 +75,11 @@ void LeaseTimeToLive(ApiStep& step, const pb::LeaseTimeToLiveRequest& request,
   response.set_ttl(-1);
   if (const std::optional<ModelStore::Lease> lease = step.after.Lease(request.id())) {
     // The member adds the time since its last entry, which sim/check/kv/reads.cc checks.
+    // sim/check/kv/leases.cc checks the renewals in memory.
     const auto left =
-        static_cast<std::int64_t>(ModelStore::ExpiryOf(*lease).value - step.after.time.value);
+        step.after.RenewsInMemory()
+            ? lease->time_to_live.ns
+            : static_cast<std::int64_t>(ModelStore::ExpiryOf(*lease).value - step.after.time.value);
     response.set_ttl(std::clamp<std::int64_t>(step.Observed(response).ttl(), 0, left / kSecondNs));
     response.set_grantedttl(lease->time_to_live.ns / kSecondNs);
     for (const std::string& key : step.after.KeysOf(request.keys() ? request.id() : 0)) {
@@ -88,6 +99,13 @@ void LeaseLeases(ApiStep& step, const pb::LeaseLeasesRequest&, pb::LeaseLeasesRe
   for (const auto& [expiry, id] : by_expiry) {
     RequireAccess(step, Need::kRead, static_cast<std::int64_t>(id.value));
     response.add_leases()->set_id(static_cast<std::int64_t>(id.value));
+  }
+  // The log does not determine the order then. sim/check/kv/reads.cc checks it.
+  const auto id_of = [](const pb::LeaseStatus& lease) { return lease.id(); };
+  if (const auto& observed = step.Observed(response).leases();
+      step.after.RenewsInMemory() &&
+      std::ranges::is_permutation(observed, response.leases(), {}, id_of, id_of)) {
+    *response.mutable_leases() = observed;
   }
 }
 

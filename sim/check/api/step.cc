@@ -20,13 +20,11 @@ const ModelAuth& ApiState::auth() const {
 }
 
 std::optional<ModelStore::Lease> ApiState::Lease(std::int64_t id) const {
-  const auto history = reference.lease_history().find({static_cast<std::uint64_t>(id)});
-  if (history == reference.lease_history().end() || history->second.begin()->first > index) {
-    return std::nullopt;
-  }
-  const std::optional<ModelStore::Lease>& lease =
-      std::prev(history->second.upper_bound(index))->second;
-  return lease.has_value() && ModelStore::ExpiryOf(*lease) > time ? lease : std::nullopt;
+  const std::optional<ModelStore::Lease> lease =
+      reference.LeaseAt({static_cast<std::uint64_t>(id)}, index);
+  return lease.has_value() && (RenewsInMemory() || ModelStore::ExpiryOf(*lease) > time)
+             ? lease
+             : std::nullopt;
 }
 
 std::vector<std::string> ApiState::KeysOf(std::int64_t lease) const {

@@ -27,6 +27,7 @@ struct ApiState {
   const ModelAuth& auth() const;
   Revision compacted() const { return reference.ScalarsAt(index).compacted; }
   std::uint32_t cluster_version() const { return reference.ScalarsAt(index).cluster_version; }
+  bool RenewsInMemory() const { return cluster_version() >= raft::kRulesWithRenewalsInMemory; }
   std::optional<ModelStore::Lease> Lease(std::int64_t id) const;
   std::vector<std::string> KeysOf(std::int64_t lease) const;
 

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SIM_CHECK_JUDGE_JUDGE_H_
 #define LOCKSTEP_SIM_CHECK_JUDGE_JUDGE_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <deque>
 #include <map>
@@ -139,6 +140,15 @@ class Judge {
   std::optional<SimTime> WrittenAt(Index index) const {
     return lease_ends_.WrittenAt(index, canonical_);
   }
+  // A member has confirmed a keep-alive that arrived at this time.
+  void KeptAlive(LeaseId lease, SimTime arrived) {
+    keep_alives_[lease] = std::max(keep_alives_[lease], arrived);
+  }
+  // The latest of those times; 0 if there is none.
+  SimTime LastKeepAlive(LeaseId lease) const {
+    const auto found = keep_alives_.find(lease);
+    return found == keep_alives_.end() ? SimTime() : found->second;
+  }
   std::size_t terms_led() const { return election_safety_.terms_led(); }
 
  private:
@@ -180,6 +190,7 @@ class Judge {
   Digests digests_;
   ExactlyOnce exactly_once_;
   LeaseExpiryChecker lease_ends_;
+  std::map<LeaseId, SimTime> keep_alives_;
   ProbeCounts& probes_;
   raft::Membership committed_membership_;
   std::vector<raft::MembershipAt> configurations_;

@@ -59,6 +59,10 @@ std::vector<Duration> LeaseExpiryChecker::Committed(const Reference& reference,
                           MillisecondsText(ttl),
                       evidence);
     }
+    if (reference.ScalarsAt(expiry.by.Previous()).cluster_version >=
+        raft::kRulesWithRenewalsInMemory) {
+      continue;
+    }
     if (clocks.TimeGoesOn()) {
       delays.push_back(std::max(lived, ttl) - ttl);
     }

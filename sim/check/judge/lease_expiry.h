@@ -1,8 +1,8 @@
 // Checks the expiry of client leases in true time. No lease expires before its TTL has passed since its grant or
 // renewal, even across leader changes. Each expires with the first entry that a leader appends after that, not counting
 // the gap between one leader's last entry and the next leader's first. The checks need all clocks to keep their drift
-// bound; the check for lateness also needs that no clock has stepped back. sessions.cc checks that leaders append an
-// entry every second.
+// bound; the check for lateness also needs that no clock has stepped back. From cluster version 7 on, the log lacks most
+// keep-alives, so sim/check/kv/leases.cc checks those, and lateness.
 
 #ifndef LOCKSTEP_SIM_CHECK_JUDGE_LEASE_EXPIRY_H_
 #define LOCKSTEP_SIM_CHECK_JUDGE_LEASE_EXPIRY_H_

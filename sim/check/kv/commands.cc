@@ -65,6 +65,10 @@ class CommandChecker : public Checker {
         judge_.HasSeenAlteredData()) {
       return;
     }
+    if (std::holds_alternative<kv::RenewLease>(command.mapped()) &&
+        judge_.committed_membership().rules >= raft::kRulesWithRenewalsInMemory) {
+      return;  // it has no entry, so leases.cc checks it
+    }
     const auto* const done = std::get_if<kv::TransactionResult>(result);
     judge_.exactly_once().Responded(
         node.id(), command.mapped(),

@@ -55,6 +55,18 @@ std::vector<kv::LeaseInfo> LeasesFor(const Read& read, const kv::Machine& machin
   return leases;
 }
 
+// Whether `returned` is `logged`, but for expiries that renewals in memory have postponed to at most a TTL from `now`.
+bool DifferOnlyByRenewals(std::vector<kv::LeaseInfo> returned, std::vector<kv::LeaseInfo> logged,
+                          ClusterTime now) {
+  std::ranges::sort(returned, {}, &kv::LeaseInfo::lease);
+  std::ranges::sort(logged, {}, &kv::LeaseInfo::lease);
+  return std::ranges::equal(returned, logged, [now](const kv::LeaseInfo& a, kv::LeaseInfo b) {
+    const ClusterTime latest{now.value + static_cast<std::uint64_t>(b.time_to_live.ns)};
+    b.ends = std::max(b.ends, std::min(a.ends, latest));
+    return a == b;
+  });
+}
+
 std::string OutputText(const kv::TransactionResult& result) {
   const Bytes* const output = kv::OutputOf(result);
   return result.succeeded && output != nullptr ? Quoted(output->view()) : "a failure";
@@ -66,8 +78,8 @@ class ReadChecker : public Checker {
 
   void Started(const SimNode& node) override {
     reads_.clear();
-    last_ = RaftOf(node).log().last();
-    appended_ = RaftOf(node).now();
+    known_ = KnownBy(node);
+    known_at_ = RaftOf(node).now();
   }
 
   void RequestArrives(const SimNode& node, const Request& request) override {
@@ -117,12 +129,16 @@ class ReadChecker : public Checker {
   }
 
   void StepDone(const SimNode& node) override {
-    if (std::exchange(last_, RaftOf(node).log().last()) != RaftOf(node).log().last()) {
-      appended_ = RaftOf(node).now();
+    if (std::exchange(known_, KnownBy(node)) != KnownBy(node)) {
+      known_at_ = RaftOf(node).now();
     }
   }
 
  private:
+  static std::pair<raft::LogPosition, ClusterTime> KnownBy(const SimNode& node) {
+    return {RaftOf(node).log().last(), RaftOf(node).cluster_time()};
+  }
+
   // A read, and the revisions when it arrived.
   struct PendingRead {
     Read read;
@@ -250,7 +266,10 @@ class ReadChecker : public Checker {
     if (sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>())) {
       FailResult(node, result, ", but did not return the requested sessions of its state");
     }
-    if (leases != LeasesFor(read, machine) || !std::ranges::is_sorted(leases, by_expiry) ||
+    const bool has_leases = machine.rules() < raft::kRulesWithRenewalsInMemory
+                                ? leases == LeasesFor(read, machine)
+                                : DifferOnlyByRenewals(leases, LeasesFor(read, machine), now);
+    if (!has_leases || !std::ranges::is_sorted(leases, by_expiry) ||
         (read.leases && leases.size() != machine.store().leases().size())) {
       FailResult(node, result,
                  ", but did not return the requested leases of its state, sorted by expiry");
@@ -265,10 +284,10 @@ class ReadChecker : public Checker {
     }
     const raft::Node& raft = RaftOf(node);
     const std::uint64_t time =
-        raft.log().last_time().value + static_cast<std::uint64_t>((raft.now() - appended_).ns);
-    if (raft.log().last() == last_ && last_.index != Index() && now.value != time) {
-      FailResult(node, result, " with cluster time ", now, " ns, but its log and clock give ", time,
-                 " ns");
+        known_.second.value + static_cast<std::uint64_t>((raft.now() - known_at_).ns);
+    if (KnownBy(node) == known_ && raft.log().last_index() != Index() && now.value != time) {
+      FailResult(node, result, " with cluster time ", now, " ns, but its leader and clock give ",
+                 time, " ns");
     }
   }
 
@@ -304,8 +323,8 @@ class ReadChecker : public Checker {
 
   std::map<RequestId, PendingRead> reads_;
   bool is_batch_ = false;
-  raft::LogPosition last_;  // the end of the log before the step
-  Instant appended_;
+  std::pair<raft::LogPosition, ClusterTime> known_;  // before the step
+  Instant known_at_;
 };
 
 // Until a restarted node has applied as much as before, it serves no read or watch, and reports that it is replaying.

@@ -1,11 +1,12 @@
 // Checks that sessions last for their TTL in true time. Cluster time, which expires them, runs no faster than the
-// clocks, even across leader changes. An idle leader appends one or two entries a second while a session or lease
-// exists, one at each expiry, and no others. The checks apply while all clocks keep their drift bound.
+// clocks, even across leader changes. While a session or lease exists, an idle leader appends an entry at each
+// expiry, enough others to record the time, and no more. The checks apply while all clocks keep their drift bound.
 
 #include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "core/kv/codec.h"
 #include "sim/check/checker.h"
@@ -20,6 +21,10 @@ std::uint64_t ClockReadingMax(std::int64_t span_ns, std::int64_t drift_ppm) {
   return static_cast<std::uint64_t>(span_ns + (span_ns / kMillion + 1) * drift_ppm);
 }
 
+bool RenewsInMemory(const kv::Machine& machine) {
+  return machine.rules() >= raft::kRulesWithRenewalsInMemory;
+}
+
 // Returns the cluster time from the last applied entry until the next session, lease or token expires. Returns zero
 // while compacted history is being deleted, which needs entries continuously.
 Duration TimeToNextExpiry(const kv::Machine& machine) {
@@ -30,7 +35,8 @@ Duration TimeToNextExpiry(const kv::Machine& machine) {
   for (const kv::SessionInfo& session : machine.ListSessions()) {
     left = std::min(left, Duration{session.time_to_live.ns - session.idle.ns});
   }
-  for (const kv::LeaseInfo& lease : machine.ListLeases()) {
+  for (const kv::LeaseInfo& lease :
+       RenewsInMemory(machine) ? std::vector<kv::LeaseInfo>() : machine.ListLeases()) {
     left = std::min(left, Duration{static_cast<std::int64_t>(lease.ends.value) -
                                    static_cast<std::int64_t>(machine.time().value)});
   }
@@ -40,11 +46,16 @@ Duration TimeToNextExpiry(const kv::Machine& machine) {
   return left;
 }
 
-// Returns how long a leader may append nothing. An election loses that time (docs/reference/etcd-compatibility.md).
-Duration SilenceMax(const kv::Machine& machine) {
-  const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
-                          !machine.ListLeases().empty() || machine.auth().NextExpiry().has_value();
-  return needs_time ? Seconds(1) : kNoExpiry;
+// Returns how long a leader may append nothing. A restart of all members loses that time.
+Duration SilenceMax(const SimNode& node) {
+  const kv::Machine& machine = node.replica().machine();
+  if (machine.session_count() == 0 && machine.store().leases().size() == 0 &&
+      !machine.auth().NextExpiry().has_value() && !machine.store().history().is_sweeping()) {
+    return kNoExpiry;
+  }
+  const Duration window = node.config().bounds.renewal_window;
+  return std::max(Seconds(1), RenewsInMemory(machine) ? std::min(window, TimeToNextExpiry(machine))
+                                                      : Duration());
 }
 
 // Whether the entry is the empty command with which a leader advances the cluster time.
@@ -63,6 +74,13 @@ class ClusterTimeChecker : public Checker {
 
   void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
+    if (raft.role() != Role::kLeader ||
+        raft.log().TermAt(node.replica().machine().applied_index()) != raft.current_term() ||
+        applied_own_in_ != raft.current_term()) {
+      applied_own_ = raft.now();
+      applied_own_in_ =
+          raft.log().TermAt(node.replica().machine().applied_index()).value_or(Term());
+    }
     if (node.LocalTime() < raft.now()) {
       stepped_back_in_ = raft.current_term();  // its time measurements are wrong
     }
@@ -103,7 +121,7 @@ class ClusterTimeChecker : public Checker {
       return;
     }
     if (!due_.has_value()) {
-      const std::int64_t left = SilenceMax(machine).ns;
+      const std::int64_t left = SilenceMax(node).ns;
       const std::int64_t drift = raft.config().clock_drift_ppm;
       due_ = silent_ + Duration{left + left / (kMillion - drift) * drift};
     }
@@ -114,9 +132,21 @@ class ClusterTimeChecker : public Checker {
     overdue_ = std::min(overdue_, node.now());
     if (node.now() > overdue_ + raft.config().election_timeout) {
       Fail("lease-expiry", node, "led and appended nothing for ",
-           (node.now() - silent_).ns / kMillion,
-           " ms, but must advance the cluster time every second while something can expire");
+           (node.now() - silent_).ns / kMillion, " ms, but must advance the cluster time after ",
+           SilenceMax(node).ns / kMillion, " ms");
     }
+  }
+
+  // Ticks that only record the time become rarer as a term goes on.
+  Duration SilenceMin(const SimNode& node) const {
+    if (SilenceMax(node) == kNoExpiry) {
+      return kNoExpiry;
+    }
+    const Duration interval =
+        RenewsInMemory(node.replica().machine())
+            ? std::min(node.config().bounds.renewal_window, (RaftOf(node).now() - applied_own_) / 2)
+            : Duration();
+    return std::max(interval, Seconds(1)) / 2;
   }
 
   // REQUIRES: none of the new entries is applied.
@@ -128,7 +158,7 @@ class ClusterTimeChecker : public Checker {
       const auto passed =
           static_cast<std::int64_t>(log.At(index).time.value - machine.time().value);
       if (IsTickEntry(log.At(index)) &&
-          std::min(TimeToNextExpiry(machine), SilenceMax(machine) / 2).ns > passed) {
+          std::min(TimeToNextExpiry(machine), SilenceMin(node)).ns > passed) {
         Fail("lease-expiry", node, "appended index ", index,
              " only to advance the cluster time, but no session, lease or token was due to expire");
       }
@@ -138,6 +168,8 @@ class ClusterTimeChecker : public Checker {
   bool leads_ = false;
   Term term_;
   Term stepped_back_in_;
+  Instant applied_own_;  // when the leader first applied an entry of its term
+  Term applied_own_in_;
   Index applied_;
   Index last_;                  // the log's last index
   SimTime silent_;              // since then the log is unchanged, and all of it is applied

@@ -140,6 +140,7 @@ class SizeChecker : public Checker {
 
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+      state_.forwarded = node.now();
       kv::Credentials credentials;
       if (const auto command = kv::DecodeCommand(forward->command.view(), &credentials)) {
         NoteCommand(node, *command, forward->command.size());
@@ -219,7 +220,8 @@ class SizeChecker : public Checker {
     const auto [held_messages, round_times, configurations, uncommitted_entries, unconfirmed_reads,
                 request_indexes, confirmed_reads, held_commands, proposed_commands,
                 forwarded_commands, forwards_seen, digests, retention_marks, watch_streams,
-                value_sets, large_reads, held_forwards] = node.replica().GetSizes();
+                value_sets, large_reads, held_forwards, lease_calls, lease_renewals] =
+        node.replica().GetSizes();
     CheckBound(node, "held messages", held_messages,
                is_idle && !node.driver().stores_log() ? 0 : raft.config().held_messages_max);
     CheckBound(node, "heartbeat round timestamps", round_times, 66);
@@ -241,6 +243,10 @@ class SizeChecker : public Checker {
             : std::max<std::uint64_t>(
                   static_cast<std::uint64_t>(context_.settings.nodes) - 1,
                   1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward)));
+    if (is_idle && node.now() > state_.forwarded + rest) {
+      CheckBound(node, "waiting keep-alives", lease_calls, 0);
+    }
+    CheckBound(node, "renewals in memory", lease_renewals, reference().lease_history().size());
     CheckBound(node, "digests", digests, 3 * 16);
     CheckBound(node, "history retention marks", retention_marks, 102);
     CheckBound(node, "watch streams", watch_streams, state_.watch_streams.size());
@@ -354,6 +360,7 @@ class SizeChecker : public Checker {
     SimTime started;
     SimTime busy;  // the last time that a request was pending
     Index checkpoint;
+    SimTime forwarded = {};        // the last time that a follower forwarded a request
     Instant led = {};              // the last time as leader
     Index highest = {};            // the highest index that the log has had
     std::size_t requests_max = 0;  // the peak of pending requests

@@ -144,8 +144,8 @@ class BacklogChecker : public Checker {
   State state_;
 };
 
-// A leader whose log stores nothing for disk_stall_timeout steps down, if it hears another voter. Any other member
-// with such a disk refuses linearizable reads immediately.
+// A leader whose log stores nothing for disk_stall_timeout steps down, if the others have committed without it. Any
+// other member in that condition refuses linearizable reads immediately. While all disks stall, neither happens.
 class StalledLogChecker : public Checker {
  public:
   using Checker::Checker;
@@ -156,8 +156,24 @@ class StalledLogChecker : public Checker {
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      if (event.reason == raft::Event::Reason::kStalledDisk && HasStoredAllCommitted(node) &&
+          !has_lagging_follower_) {
+        Fail<kAtWrite>("disk-stall", node,
+                       "stepped down for its disk, but no quorum has stored more");
+      }
+    }
     if (effects.write.has_value()) {
       storing_.emplace_back(effects.write->id, RaftOf(node).now());
+    }
+  }
+
+  void BeforeInput(const SimNode& node, Instant) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() == Role::kLeader) {
+      has_lagging_follower_ = std::ranges::any_of(raft.peers(), [&raft](const auto& peer) {
+        return peer.second.match_index() < raft.commit_index();
+      });
     }
   }
 
@@ -168,17 +184,26 @@ class StalledLogChecker : public Checker {
   }
 
   void TimerHandled(const SimNode& node) override {
-    if (RaftOf(node).role() == Role::kLeader && IsStalled(node) && HasLiveSuccessor(RaftOf(node))) {
+    if (RaftOf(node).role() == Role::kLeader && IsStalled(node) && KnowsOfUnstoredCommit(node) &&
+        HasLiveSuccessor(RaftOf(node))) {
       Fail<kAtWrite>("disk-stall", node, "still leads after its disk stalled for ",
                      (RaftOf(node).now() - storing_.front().second).ns / 1000,
-                     " us, but must step down because another voter is reachable");
+                     " us, but must step down because the others commit without it");
     }
   }
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (RaftOf(node).role() != Role::kLeader && IsStalled(node)) {
       const auto* const read = std::get_if<Read>(&request.body);
-      met_stall_[request.id] = read != nullptr && read->consistency == Consistency::kLinearizable;
+      const bool needs_no_disk =
+          read != nullptr ||
+          (std::holds_alternative<kv::RenewLease>(request.body) &&
+           RaftOf(node).membership().membership.rules >= raft::kRulesWithRenewalsInMemory);
+      if (needs_no_disk && RaftOf(node).leader() != NodeId() && HasStoredAllCommitted(node)) {
+        return;
+      }
+      met_stall_[request.id] = read != nullptr && read->consistency == Consistency::kLinearizable &&
+                               (RaftOf(node).leader() == NodeId() || KnowsOfUnstoredCommit(node));
     }
   }
 
@@ -187,7 +212,7 @@ class StalledLogChecker : public Checker {
     if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled &&
         !MayReachBacklog()) {
       Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id,
-                        " for a stalled disk, but its disk was not stalled");
+                        " for a stalled disk, but its disk did not hold it back");
     }
   }
 
@@ -201,12 +226,22 @@ class StalledLogChecker : public Checker {
   }
 
  private:
+  bool HasStoredAllCommitted(const SimNode& node) const {
+    return HasReference(node) && !judge_.promises_are_void() &&
+           RaftOf(node).durable_index() >= judge_.canonical().last_index();
+  }
+  static bool KnowsOfUnstoredCommit(const SimNode& node) {
+    const raft::Node& raft = RaftOf(node);
+    return std::max(raft.commit_index(), raft.leader_commit().value_or(Index())) >
+           raft.durable_index();
+  }
   bool IsStalled(const SimNode& node) const {
     return !storing_.empty() && std::max(RaftOf(node).now(), node.LocalTime()) >=
                                     storing_.front().second + node.config().raft.disk_stall_timeout;
   }
 
   std::deque<std::pair<WriteId, Instant>> storing_;
+  bool has_lagging_follower_ = false;    // when it last led
   std::map<RequestId, bool> met_stall_;  // pending requests, and whether each must be refused
 };
 

@@ -90,7 +90,9 @@ Needs NeedsOf(const kv::Command& command, const ModelStore& store) {
     needs.front().kind = Need::kMember;
   } else if (std::holds_alternative<kv::Compact>(command) ||
              std::holds_alternative<kv::AuthChange>(command) ||
-             std::holds_alternative<kv::SetAlarm>(command)) {
+             std::holds_alternative<kv::SetAlarm>(command) ||
+             std::holds_alternative<kv::RecordRenewals>(command) ||
+             std::holds_alternative<kv::ExpireLeases>(command)) {
     needs.front().kind = Need::kRoot;
   }
   return needs;

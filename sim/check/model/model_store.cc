@@ -478,6 +478,15 @@ kv::CommandResult ModelStore::Execute(const kv::RenewLease& command, Index index
   return kv::LeaseRenewed{found->second.time_to_live, revision_};
 }
 
+kv::CommandResult ModelStore::Execute(const kv::RecordRenewals& command, ClusterTime now) {
+  for (const auto& [id, time] : command.renewals) {
+    if (const auto found = leases_.find(id); found != leases_.end()) {
+      found->second.renewed = std::clamp(time, found->second.renewed, now);
+    }
+  }
+  return kv::LeaseRenewed{Duration(), revision_};
+}
+
 ClusterTime ModelStore::ExpiryOf(const Lease& lease) {
   return {lease.renewed.value + static_cast<std::uint64_t>(lease.time_to_live.ns)};
 }
@@ -502,7 +511,7 @@ void ModelStore::DeleteLease(LeaseId lease) {
   leases_.erase(lease);
 }
 
-std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::ExpireLeases(ClusterTime now) {
+std::vector<LeaseId> ModelStore::DueLeases(ClusterTime now) const {
   std::vector<std::pair<ClusterTime, LeaseId>> due;
   for (const auto& [id, lease] : leases_) {
     if (ExpiryOf(lease) <= now) {
@@ -510,10 +519,21 @@ std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::ExpireLeases(Clus
     }
   }
   std::sort(due.begin(), due.end());
-  std::vector<std::pair<LeaseId, Lease>> expired;
+  std::vector<LeaseId> leases;
   for (const auto& [end, lease] : due) {
-    expired.emplace_back(lease, leases_.at(lease));
-    DeleteLease(lease);
+    leases.push_back(lease);
+  }
+  return leases;
+}
+
+std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::ExpireLeases(
+    const std::vector<LeaseId>& candidates, ClusterTime now) {
+  std::vector<std::pair<LeaseId, Lease>> expired;
+  for (const LeaseId lease : candidates) {
+    if (leases_.contains(lease) && ExpiryOf(leases_.at(lease)) <= now) {
+      expired.emplace_back(lease, leases_.at(lease));
+      DeleteLease(lease);
+    }
   }
   return expired;
 }

@@ -32,7 +32,7 @@ class ModelStore {
   struct Lease {
     Duration time_to_live;
     ClusterTime renewed;
-    Index entry;  // the last grant or renewal
+    Index entry;  // the last kv::GrantLease or kv::RenewLease
   };
   using Keys = std::map<std::string, kv::KeyValue>;
 
@@ -52,8 +52,12 @@ class ModelStore {
   kv::CommandResult Execute(const kv::GrantLease& command, Index index, ClusterTime now);
   kv::CommandResult Execute(const kv::RevokeLease& command);
   kv::CommandResult Execute(const kv::RenewLease& command, Index index, ClusterTime now);
-  // Expires the leases that are due, earliest first, and returns them.
-  std::vector<std::pair<LeaseId, Lease>> ExpireLeases(ClusterTime now);
+  kv::CommandResult Execute(const kv::RecordRenewals& command, ClusterTime now);
+  // Returns the leases that are due by the log, earliest first.
+  std::vector<LeaseId> DueLeases(ClusterTime now) const;
+  // Expires those of `candidates` that are due, and returns them.
+  std::vector<std::pair<LeaseId, Lease>> ExpireLeases(const std::vector<LeaseId>& candidates,
+                                                      ClusterTime now);
 
   std::variant<kv::RangeResult, kv::CommandError> Read(const kv::Range& range) const;
   // Reads the range, even at a compacted revision. Uses `revision` if the range specifies none.

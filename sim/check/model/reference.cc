@@ -1,6 +1,7 @@
 #include "sim/check/model/reference.h"
 
 #include <algorithm>
+#include <iterator>
 #include <variant>
 
 #include "core/assert.h"
@@ -66,8 +67,8 @@ void Reference::Apply(const raft::Entry& entry) {
   now_ = entry.time;
   // Expiries precede the entry, whatever its kind.
   sessions_.Advance(now_);
-  for (const auto& [id, lease] : store_.ExpireLeases(now_)) {
-    expiries_.push_back({entry.index, id, lease});
+  if (cluster_version_ < raft::kRulesWithRenewalsInMemory) {
+    ExpireLeases(store_.DueLeases(now_), entry.index);
   }
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
   results_.emplace_back();
@@ -96,14 +97,36 @@ void Reference::Apply(const raft::Entry& entry) {
   }
 }
 
+void Reference::ExpireLeases(const std::vector<LeaseId>& candidates, Index index) {
+  for (const auto& [id, lease] : store_.ExpireLeases(candidates, now_)) {
+    expiries_.push_back({index, id, lease});
+    lease_history_[id][index] = std::nullopt;
+  }
+}
+
+std::optional<ModelStore::Lease> Reference::LeaseAt(LeaseId id, Index index) const {
+  const auto history = lease_history_.find(id);
+  if (history == lease_history_.end() || history->second.begin()->first > index) {
+    return std::nullopt;
+  }
+  return std::prev(history->second.upper_bound(index))->second;
+}
+
 void Reference::RecordLease(const kv::Command& command, const kv::CommandResult& result,
                             Index index) {
-  if (const auto* granted = std::get_if<kv::LeaseGranted>(&result)) {
+  if (const auto* record = std::get_if<kv::RecordRenewals>(&command)) {
+    for (const LeaseRenewal& renewal : record->renewals) {
+      if (store_.leases().contains(renewal.lease)) {
+        lease_history_[renewal.lease][index] = store_.leases().at(renewal.lease);
+      }
+    }
+  } else if (const auto* granted = std::get_if<kv::LeaseGranted>(&result)) {
     lease_history_[granted->lease][index] = store_.leases().at(granted->lease);
   } else if (std::holds_alternative<kv::LeaseRenewed>(result)) {
     const LeaseId lease = std::get<kv::RenewLease>(command).lease;
     lease_history_[lease][index] = store_.leases().at(lease);
-  } else if (std::holds_alternative<kv::LeaseRevoked>(result)) {
+  } else if (std::holds_alternative<kv::LeaseRevoked>(result) &&
+             std::holds_alternative<kv::RevokeLease>(command)) {
     lease_history_[std::get<kv::RevokeLease>(command).lease][index] = std::nullopt;
   }
 }
@@ -180,6 +203,14 @@ kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
   }
   if (const auto* renew = std::get_if<kv::RenewLease>(&command)) {
     return store_.Execute(*renew, index, now_);
+  }
+  if (const auto* record = std::get_if<kv::RecordRenewals>(&command)) {
+    return store_.Execute(*record, now_);
+  }
+  if (const auto* expire = std::get_if<kv::ExpireLeases>(&command)) {
+    ExpireLeases(expire->leases, index);
+    senders_.back().revision_after_expiries = revision();
+    return kv::LeaseRevoked{revision()};
   }
   return ExecuteOnce(std::get<kv::Transact>(command), index);
 }

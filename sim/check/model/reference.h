@@ -80,9 +80,11 @@ class Reference {
     std::uint32_t cluster_version = 1;
   };
   const Scalars& ScalarsAt(Index index) const { return scalars_[PositionOf(index)]; }
-  // For each lease, its state after each grant and renewal, and nullopt after a revocation. Expiries are not listed.
+  // For each lease, its state after each grant and renewal, and nullopt after its revocation or expiry.
   using LeaseHistory = std::map<LeaseId, std::map<Index, std::optional<ModelStore::Lease>>>;
   const LeaseHistory& lease_history() const { return lease_history_; }
+  // Returns the lease after the entry at `index`; nullopt if it did not exist.
+  std::optional<ModelStore::Lease> LeaseAt(LeaseId id, Index index) const;
 
   // The result of the entry at `index`; nullopt for a no-op. REQUIRES: `index` was applied.
   const std::optional<kv::CommandResult>& ResultAt(Index index) const {
@@ -108,7 +110,7 @@ class Reference {
 
   // A lease that has expired. expiries() lists them in order.
   struct Expiry {
-    Index by;  // the entry whose time expired it
+    Index by;  // the entry that let it expire
     LeaseId id;
     ModelStore::Lease lease;
   };
@@ -121,6 +123,7 @@ class Reference {
   std::uint64_t PositionOf(Index index) const { return index.value - base_.value; }
   void SetClusterVersion(std::uint32_t version);
   kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
+  void ExpireLeases(const std::vector<LeaseId>& candidates, Index index);
   void RecordLease(const kv::Command& command, const kv::CommandResult& result, Index index);
   kv::CommandResult Invoke(const kv::Invocation& invocation, Index index);
   kv::CommandResult Transact(const kv::Transaction& transaction, Index index);

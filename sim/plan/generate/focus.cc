@@ -38,7 +38,10 @@ class Focus {
                                                     &Focus::FullLog,
                                                     &Focus::CompactedScans,
                                                     &Focus::ContendedLocks,
-                                                    &Focus::ReplacedPromotion};
+                                                    &Focus::ReplacedPromotion,
+                                                    &Focus::ForgottenRenewals,
+                                                    &Focus::AbandonedLeases,
+                                                    &Focus::AllDisksPause};
     (this->*kFocuses[random_.Below(std::size(kFocuses))])();
     if (!stays_idle_) {
       const std::int64_t phase = LivenessLoadBegins(settings_).ns / 1000 / timeout_ + 1;
@@ -55,6 +58,10 @@ class Focus {
     return random_.Between(first * timeout_ + 1, last * timeout_ - 1);
   }
   std::uint64_t AnyNode() { return 1 + random_.Below(InitialMemberCount(settings_)); }
+
+  FaultKind AnyOf(std::initializer_list<FaultKind> kinds) {
+    return kinds.begin()[random_.Below(kinds.size())];
+  }
 
   // Adds `count` operations of each kind, in the same interval as Time().
   void Load(std::initializer_list<Action> actions, int count, std::int64_t first = 2,
@@ -316,6 +323,59 @@ class Focus {
     plan_.Add(kCrash, 10 * timeout_, 3, 6 * timeout_).trigger = Probe::kLeaderElected;
     plan_.Add(kIsolate, 15 * timeout_, 2).lasts = kForever;
     Load({Action::kPut}, 5, 2, 9);
+  }
+
+  // Few members have each renewal, and they lose their memory or their seat.
+  void ForgottenRenewals() {
+    settings_.nodes = Pick(random_, {3, 3, 5});
+    settings_.renewal_window_us = Pick(random_, {timeout_, 1'000'000, 300'000'000});
+    Load({Action::kHeldLease}, 40, 3, 20);
+    Repeat(kIsolate, 4, 3);
+    Repeat(kCrash, 5, 1);
+    Repeat(kCrashAll, static_cast<int>(random_.Below(2)), 1);
+    Repeat(kDemote, static_cast<int>(random_.Below(3)), 1);
+    Repeat(kPromote, 2, 1);
+    for (int i = 0; i < 2; ++i) {
+      const FaultKind kind = AnyOf({kCrash, kPause, kIsolate});
+      const std::int64_t at_us = Time(5, 24);
+      plan_.Add(kind, at_us, kCurrentLeader, Time(0, 4));
+    }
+  }
+
+  // The same failure recurs more often than a TTL, with calm periods in between.
+  void AbandonedLeases() {
+    stays_idle_ = true;
+    CalmNetwork();
+    const FaultKind kind = AnyOf({kCrashAll, kTransfer, kIsolate, kPause});
+    const std::int64_t period_us = 6 * timeout_ + (kind == kCrashAll ? 5'000'000 : 1'000'000);
+    settings_.session_permille = 0;
+    settings_.renewal_window_us = Pick(random_, {1'000'000, 300'000'000});
+    settings_.heartbeat_interval_us = timeout_ / 4;
+    settings_.fault_phase_us = 16 * period_us;
+    Load({Action::kHeldLease}, 6, 3, 6);
+    for (std::int64_t at_us = period_us; at_us < settings_.fault_phase_us; at_us += period_us) {
+      plan_.Add(kind, at_us, kind == kTransfer || kind == kCrashAll ? AnyNode() : kCurrentLeader,
+                2 * timeout_);
+    }
+  }
+
+  // Writes begin only during the pause, so that no member is behind.
+  void AllDisksPause() {
+    CalmNetwork();
+    settings_.nodes = Pick(random_, {1, 3, 3, 5});
+    settings_.disk_stall_timeout_us = 2 * timeout_;
+    settings_.fault_phase_us = std::max<std::int64_t>(40 * timeout_, 12'000'000);
+    for (std::uint64_t node = 1; node <= plan_.nodes(); ++node) {
+      plan_.Add(kDiskStall, 12 * timeout_, node, settings_.fault_phase_us - 13 * timeout_);
+    }
+    Load({Action::kHeldLease}, 6, 4, 7);
+    Load({Action::kPut}, 2, 13, 16);
+  }
+
+  void CalmNetwork() {
+    settings_.loss_permille = settings_.tail_permille = settings_.mangle_permille = 0;
+    settings_.stray_permille = settings_.reset_permille = settings_.late_copy_permille = 0;
+    settings_.disk_stall_permille = settings_.buggify = 0;
   }
 
   Random random_;

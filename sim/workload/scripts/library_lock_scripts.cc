@@ -120,16 +120,17 @@ class Contender {
                      token.value));
   }
 
-  // The client may rely on its lease for one TTL from the last renewal in the log, even if no partition follows.
+  // The client may rely on its lease for one TTL from the last renewal that a member has confirmed, even if no partition follows.
   // Its clock does not drift.
   void CheckExpiry(const net::LeaseKeeper& lease) const {
     const auto& leases = user_.store().leases();
     const auto found = leases.find({static_cast<std::uint64_t>(lease.id())});
-    const std::optional<SimTime> renewed =
+    std::optional<SimTime> renewed =
         found == leases.end() ? std::nullopt : user_.world.judge.WrittenAt(found->second.entry);
     if (!renewed.has_value()) {
       return;
     }
+    renewed = std::max(*renewed, user_.world.judge.LastKeepAlive(found->first));
     const Duration left = *renewed + lease.time_to_live() - user_.world.scheduler.now();
     const Duration excess = lease.expiry() - user_.process.Now() - left;
     Require(user_, excess <= Duration(), kLockExclusion,

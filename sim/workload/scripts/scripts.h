@@ -29,6 +29,8 @@ void UseLease(User& user);
 void HoldKeepAliveStream(User& user);
 // Begins a lease, a wait or a stream, and checks in the liveness phase that it works.
 void RunLastingClient(User& user);
+// Renews a lease for a while, and abandons it.
+void HoldLease(User& user);
 // Waits for a lock, holds it and releases it; or gives up.
 void TakeLock(User& user);
 // Like TakeLock(), for an election with proclamations.

@@ -68,6 +68,10 @@ class Replicas {
     Deliver();
   }
 
+  // No write to any log becomes durable until ResumeLogs().
+  void PauseLogs() { pauses_logs_ = true; }
+  void ResumeLogs() { pauses_logs_ = false; }
+
   // Keeps the next snapshot in flight until FinishInstallation().
   void StallInstallation() { stalls_installation_ = true; }
   const std::optional<ReceivedPart>& stalled_chunk() const { return stalled_chunk_; }
@@ -229,6 +233,7 @@ class Replicas {
     bool stores_checkpoints = true;
     std::optional<Checkpoint> stalled;
     std::vector<ValuesWanted> loads;
+    std::deque<raft::Write> writes;
   };
 
   void Collect(std::uint64_t id) {
@@ -253,8 +258,11 @@ class Replicas {
       watch_responses_.insert(watch_responses_.end(), effects.watch_answers.begin(),
                               effects.watch_answers.end());
       if (effects.write) {
-        raft::Store(*effects.write, member.files.log);
-        member.replica->Persisted(effects.write->id, now_);
+        member.writes.push_back(*std::move(effects.write));
+      }
+      for (; !pauses_logs_ && !member.writes.empty(); member.writes.pop_front()) {
+        raft::Store(member.writes.front(), member.files.log);
+        member.replica->Persisted(member.writes.front().id, now_);
         more = true;
       }
       for (StateWrite& write : effects.state_writes) {
@@ -324,6 +332,7 @@ class Replicas {
   std::size_t installations_ = 0;
   StepWork max_work_;
   std::uint64_t loads_ = 0;
+  bool pauses_logs_ = false;
   bool stalls_loads_ = false;
   bool stalls_installation_ = false;
   std::optional<ReceivedPart> stalled_chunk_;

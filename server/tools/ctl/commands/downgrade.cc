@@ -77,10 +77,10 @@ class DowngradeCommand final : public Command {
         storage::LockNodeFiles(data_dir_, "", identity, storage::Expect::kFiles,
                                storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
     const std::uint32_t version = ClusterVersionIn(files.stored);
-    if (version > raft::kRulesOfRelease03) {
+    if (version > raft::kRulesOfRelease04) {
       return absl::FailedPreconditionError(
           absl::StrCat(data_dir_, ": the cluster is at version ", version,
-                       ", which releases 0.1 to 0.3 cannot read. To roll back, restore a "
+                       ", which releases 0.1 to 0.4 cannot read. To roll back, restore a "
                        "snapshot with the older release"));
     }
     return files;
@@ -90,6 +90,9 @@ class DowngradeCommand final : public Command {
   absl::StatusOr<std::string> Downgrade() const {
     {
       LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
+      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease04) {
+        return "0.4";  // it has the same file formats
+      }
       if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease03) {
         LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k03));
         return "0.3";
@@ -119,7 +122,7 @@ void AddDowngrade(CLI::App& app, CommandSet& commands) {
   commands.Add<DowngradeCommand>(
       app, "downgrade",
       "Prepare a stopped node for a rollback, and print the oldest release that can open its "
-      "files: 0.1, 0.2 or 0.3. Possible while one member still runs that release.");
+      "files: 0.1, 0.2, 0.3 or 0.4. Possible while one member still runs that release.");
 }
 
 }  // namespace lockstep::server::ctl

@@ -1,0 +1,260 @@
+#include "core/leases/lease_authority.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "core/base/buggify.h"
+#include "core/kv/codec.h"
+
+namespace lockstep {
+namespace {
+
+// The leases in one entry, and so the work of one step.
+constexpr std::size_t kLeasesAtOnce = 1024;
+// An idle leader looks for expired leases at most this often, so that leases that expire together share an entry.
+constexpr Duration kExpiryInterval = Milliseconds(100);
+
+std::size_t LeasesAtOnce() { return Buggify(BuggifyPoint::kOneEntry) ? 1 : kLeasesAtOnce; }
+
+}  // namespace
+
+void LeaseAuthority::NoteRole(const raft::Node& node) {
+  const bool leads = node.role() == raft::Role::kLeader;
+  if (leading_ && (!leads || leading_->term != node.current_term())) {
+    for (auto* const queue : {&leading_->decided, &leading_->deferred, &leading_->arrived}) {
+      for (WaitingCall& waiting : *queue) {
+        waiting.call.reply.reset();
+        finished_.push_back(std::move(waiting.call));
+      }
+    }
+    leading_.reset();
+    exchange_.Stop();
+  }
+  if (leads && !leading_) {
+    leading_.emplace(Leading{.term = node.current_term()});
+    exchange_.BeginCollecting(node);
+  }
+}
+
+void LeaseAuthority::Submit(LeaseCall call, const raft::Node& node) {
+  NoteRole(node);
+  leading_->arrived.push_back({.call = std::move(call), .index = node.commit_index()});
+}
+
+// The state must be between two entries, and have all that earlier leaders have committed.
+bool LeaseAuthority::MayDecide(const raft::Node& node, const kv::Machine& machine) const {
+  return machine.rules() >= raft::kRulesWithRenewalsInMemory && !machine.is_applying() &&
+         (leading_->is_serving ||
+          node.log().TermAt(machine.applied_index()) == node.current_term());
+}
+
+void LeaseAuthority::Proceed(raft::Node& node, const kv::Machine& machine) {
+  NoteRole(node);
+  exchange_.table().Trim();
+  if (!leading_) {
+    return;
+  }
+  for (auto* const queue : {&leading_->arrived, &leading_->deferred, &leading_->decided}) {
+    while (!queue->empty() && queue->front().call.deadline < node.now()) {
+      queue->pop_front();
+    }
+  }
+  if (!leading_->is_serving && MayDecide(node, machine)) {
+    TakeOver(node, machine);
+  }
+  if (!leading_->is_serving) {
+    return;
+  }
+  if (RenewalTable& table = exchange_.table();
+      table.configuration() != node.committed_membership().index) {
+    table.SetConfiguration(node.committed_membership().index);
+    table.Extend(node.cluster_time());
+  }
+  if (MayDecide(node, machine)) {
+    DecideCalls(node, machine);  // first, since a keep-alive that has waited may save its lease
+    ExpireLeases(node, machine);
+    LogIfDue(node, machine);
+  }
+  FinishConfirmed(node);
+}
+
+void LeaseAuthority::TakeOver(raft::Node& node, const kv::Machine& machine) {
+  Leading& leading = *leading_;
+  if (!leading.unknown_until) {
+    leading.unknown_until = machine.store().leases().size() == 0 ? std::optional(ClusterTime())
+                                                                 : exchange_.Collected(node);
+    if (!leading.unknown_until) {
+      return;
+    }
+    exchange_.Stop();
+    leading.logging = Logging{.until = {}};
+  }
+  if (ContinueLogging(node, machine)) {
+    leading.logging.reset();
+    leading.is_serving = true;
+    exchange_.BeginReplicating(node, *leading.unknown_until);
+  }
+}
+
+void LeaseAuthority::DecideCalls(raft::Node& node, const kv::Machine& machine) {
+  for (auto* const queue : {&leading_->deferred, &leading_->arrived}) {
+    // A call that is deferred again goes to the end.
+    for (std::size_t left = queue->size();
+         left > 0 && queue->front().index <= machine.applied_index(); --left) {
+      LeaseCall call = std::move(queue->front().call);
+      queue->pop_front();
+      Decide(std::move(call), node, machine);
+    }
+  }
+}
+
+void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine& machine) {
+  Leading& leading = *leading_;
+  RenewalTable& table = exchange_.table();
+  const kv::LeaseRow* const row = machine.store().leases().Find(call.lease);
+  std::optional<kv::CommandError> error;
+  if (!call.is_query && machine.auth().is_enabled()) {
+    error = machine.Authorize(call.credentials).Check(kv::CommandView(kv::RenewLease{call.lease}));
+  }
+  if (!error && row == nullptr) {
+    error = kv::CommandError::kLeaseNotFound;
+  }
+  const ClusterTime now = table.Extend(node.cluster_time());
+  if (!error && !call.is_query) {
+    const bool is_expiring = machine.applied_index() < leading.expiring_index &&
+                             std::ranges::binary_search(leading.expiring, call.lease);
+    if (is_expiring || (now > table.WindowEndOf(*row) && !call.is_logged)) {
+      call.is_logged = !is_expiring && Propose(kv::RenewLease{call.lease}, node);
+      leading.deferred.push_back({.call = std::move(call), .index = node.log().last_index()});
+      return;
+    }
+    // If its own entry took longer than the window, that entry has the renewal.
+    if (now <= table.WindowEndOf(*row)) {
+      table.Add({call.lease, now});
+      leading.next_logging = std::min(leading.next_logging, node.now() + table.window() / 2);
+    }
+  }
+  call.reply = error ? raft::LeaseReply{.error = static_cast<std::uint8_t>(*error)}
+                     : raft::LeaseReply{.time_to_live = row->time_to_live,
+                                        .revision = machine.revision(),
+                                        .expiry = table.ExpiryOf(*row)};
+  leading.decided.push_back({.call = std::move(call), .time = now});
+}
+
+void LeaseAuthority::FinishConfirmed(const raft::Node& node) {
+  std::deque<WaitingCall>& decided = leading_->decided;
+  const ClusterTime confirmed = decided.empty() ? ClusterTime() : exchange_.ConfirmedUntil(node);
+  for (; !decided.empty() && decided.front().time <= confirmed; decided.pop_front()) {
+    finished_.push_back(std::move(decided.front().call));
+  }
+}
+
+bool LeaseAuthority::ContinueLogging(raft::Node& node, const kv::Machine& machine) {
+  Logging& logging = *leading_->logging;
+  if (!logging.is_proposed && node.now() >= leading_->retry_at) {
+    const std::size_t count = LeasesAtOnce();
+    kv::RecordRenewals command{table().ByLease(logging.after, count)};
+    const bool is_last = command.renewals.size() < count;
+    const LeaseId last = is_last ? LeaseId() : command.renewals.back().lease;
+    std::erase_if(command.renewals, [&machine](const LeaseRenewal& renewal) {
+      const kv::LeaseRow* const row = machine.store().leases().Find(renewal.lease);
+      return row == nullptr || row->renewed >= renewal.time;
+    });
+    if (!command.renewals.empty()) {
+      if (!Propose(command, node)) {
+        return false;
+      }
+      logging.last = node.log().last_index();
+    }
+    logging.after = last;
+    logging.is_proposed = is_last;
+  }
+  return logging.is_proposed && machine.applied_index() >= logging.last;
+}
+
+void LeaseAuthority::LogIfDue(raft::Node& node, const kv::Machine& machine) {
+  Leading& leading = *leading_;
+  RenewalTable& table = exchange_.table();
+  // Only a pass frees the renewals of leases that have ended.
+  const bool is_bloated = leading.next_logging != Instant::Never() && !table.MayTrim() &&
+                          table.size() > machine.store().leases().size() * 9 / 8 + kLeasesAtOnce;
+  if (!leading.logging && (node.now() >= leading.next_logging || is_bloated)) {
+    leading.logging = Logging{.until = table.until()};
+    leading.next_logging = Instant::Never();
+  }
+  if (leading.logging && ContinueLogging(node, machine)) {
+    table.SetLoggedUntil(leading.logging->until);
+    table.Extend(node.cluster_time());  // so that the followers learn of it
+    leading.logging.reset();
+  }
+}
+
+void LeaseAuthority::ExpireLeases(raft::Node& node, const kv::Machine& machine) {
+  Leading& leading = *leading_;
+  if (machine.applied_index() < leading.expiring_index || node.now() < leading.retry_at) {
+    return;
+  }
+  // An entry that is not applied may grant or renew a lease, and keep-alives may wait behind it.
+  const ClusterTime now =
+      machine.applied_index() == node.log().last_index() ? node.cluster_time() : machine.time();
+  const kv::Leases& leases = machine.store().leases();
+  std::vector<LeaseId> expired = leading.expiries.TakeExpired(leases, table(), now, LeasesAtOnce());
+  leading.has_more_expiries = leading.expiries.Next(leases).value_or(now.Next()) <= now;
+  leading.last_expiry_check = node.now();
+  if (expired.empty()) {
+    return;
+  }
+  if (!Propose(kv::ExpireLeases{expired}, node)) {
+    for (const LeaseId lease : expired) {
+      leading.expiries.Return(lease);
+    }
+    return;
+  }
+  std::ranges::sort(expired);
+  leading.expiring = std::move(expired);
+  leading.expiring_index = node.log().last_index();
+}
+
+bool LeaseAuthority::Propose(const kv::Command& command, raft::Node& node) {
+  const bool is_appended = std::holds_alternative<raft::LogPosition>(
+      node.Propose(kv::EncodeCommand(command, kv::Credentials::Member()), node.now()));
+  if (!is_appended) {
+    leading_->retry_at = node.now() + node.config().heartbeat_interval;
+  }
+  return is_appended;
+}
+
+Instant LeaseAuthority::NextDeadline(const raft::Node& node, const kv::Machine& machine) const {
+  if (!leading_) {
+    return Instant::Never();
+  }
+  if (node.role() != raft::Role::kLeader) {
+    return node.now();
+  }
+  return std::min(exchange_.next_retry(),
+                  MayDecide(node, machine) ? NextProposal(node, machine) : Instant::Never());
+}
+
+// What waits for an entry needs no deadline, since applying it is an input.
+Instant LeaseAuthority::NextProposal(const raft::Node& node, const kv::Machine& machine) const {
+  const Leading& leading = *leading_;
+  Instant deadline = !leading.logging               ? leading.next_logging
+                     : leading.logging->is_proposed ? Instant::Never()
+                                                    : node.now();
+  if (leading.is_serving && machine.applied_index() >= leading.expiring_index) {
+    const std::optional<ClusterTime> next = leading.expiries.Next(machine.store().leases());
+    if (leading.has_more_expiries) {
+      deadline = node.now();
+    } else if (next && machine.applied_index() == node.log().last_index()) {
+      const ClusterTime now = node.cluster_time();
+      const auto left = std::min<std::uint64_t>(std::max(*next, now).value - now.value,
+                                                static_cast<std::uint64_t>(table().window().ns));
+      deadline = std::min(deadline, std::max(node.now() + Duration{static_cast<std::int64_t>(left)},
+                                             leading.last_expiry_check + kExpiryInterval));
+    }
+  }
+  return std::max(deadline, leading.retry_at);
+}
+
+}  // namespace lockstep
