@@ -10,11 +10,10 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "core/types.h"
 #include "net/tls.h"
 #include "server/node/base/address.h"
 #include "server/tools/bench/cluster.h"
-#include "server/tools/bench/load.h"
+#include "server/tools/bench/series.h"
 
 namespace lockstep::server::bench {
 
@@ -22,21 +21,6 @@ enum class ExitCode : int {
   kOk = 0,
   kFailed = 1,  // requests failed, or nothing could be measured
   kUsage = 2,   // wrong arguments; nothing was sent
-};
-
-// Each mix of operations is measured with each concurrency.
-struct Series {
-  std::vector<Mix> mixes;
-  std::vector<int> concurrencies;
-  std::optional<int> connections;
-  LoadOptions load;  // the options common to all measurements
-  Duration max_age;  // the staleness bound of kGetBounded
-
-  // Returns the options of one measurement. By default, a low concurrency uses one connection.
-  LoadOptions LoadFor(const Mix& mix, int concurrency) const;
-  // Both loads put each key once: Fill() with one request per key, BatchedFill() in large transactions.
-  LoadOptions Fill() const;
-  LoadOptions BatchedFill() const;
 };
 
 struct RunCommand {
