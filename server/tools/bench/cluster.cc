@@ -182,6 +182,17 @@ absl::Status Cluster::WaitForCatchUp(std::size_t node) {
                                              ToSeconds(kStartupTimeout), " s"));
 }
 
+std::vector<ServerProcess> WithRoles(std::vector<ServerProcess> servers, Api& api,
+                                     const std::vector<Address>& endpoints) {
+  for (std::size_t i = 0; servers.size() == endpoints.size() && i < servers.size(); ++i) {
+    if (const absl::StatusOr<NodeStatus> status = api.Status(endpoints[i], Seconds(10));
+        status.ok()) {
+      servers[i].role = status->is_leader ? MemberRole::kLeader : MemberRole::kFollower;
+    }
+  }
+  return servers;
+}
+
 absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoints,
                                    Duration timeout) {
   const Instant deadline = Now() + timeout;

@@ -84,6 +84,11 @@ class Cluster {
   std::vector<std::unique_ptr<Child>> nodes_;
 };
 
+// Returns `servers` with the roles that they report at `endpoints`, which have the same order. Roles stay unknown if
+// the lists differ in size, and for an endpoint that does not respond.
+std::vector<ServerProcess> WithRoles(std::vector<ServerProcess> servers, Api& api,
+                                     const std::vector<Address>& endpoints);
+
 // Polls `endpoints` until one is the leader, and returns it. After `timeout`, returns Unavailable with their responses.
 absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoints,
                                    Duration timeout);

@@ -68,6 +68,23 @@ std::string TextTable(const Table& table) {
   return text;
 }
 
+// Returns a line for each load, store and role, below a title; "" if no thread is known.
+std::string ThreadSection(const Comparison& comparison) {
+  std::string text;
+  for (const ComparedLoad& load : comparison.loads) {
+    for (std::size_t store = 0; store < 2 && load.first().workload != "fill"; ++store) {
+      for (const MemberRole role : {MemberRole::kLeader, MemberRole::kFollower}) {
+        if (const std::string kinds = load.Threads(store, role).ToString(); !kinds.empty()) {
+          absl::StrAppend(&text, load.first().workload, ", ", load.first().concurrency,
+                          " in flight, ", comparison.names.at(store), " ", NameOf(role), ": ",
+                          kinds, "\n");
+        }
+      }
+    }
+  }
+  return text.empty() ? "" : "\nCPU us of a member's threads for an operation:\n" + text;
+}
+
 }  // namespace
 
 double Rate(const Measurement& m) { return m.result.rate(); }
@@ -107,6 +124,19 @@ Spread ComparedLoad::Ratio() const {
   return SpreadOf(ratios);
 }
 
+ThreadCosts ComparedLoad::Threads(std::size_t store, MemberRole role) const {
+  ThreadCosts costs;
+  for (const Pair<Measurement>& pair : pairs) {
+    const LoadResult& result = pair.at(store).result;
+    for (const Usage::Process& server : result.usage.servers) {
+      if (server.role == role) {
+        costs.Add(server, result.operations);
+      }
+    }
+  }
+  return costs;
+}
+
 bool ComparedLoad::disturbed() const {
   return std::any_of(pairs.begin(), pairs.end(), [](const Pair<Measurement>& pair) {
     return pair[0].disturbed() || pair[1].disturbed();
@@ -126,7 +156,8 @@ std::string Comparison::Title() const {
                       nodes == 1 ? " node" : " nodes", " each on this machine, ",
                       DescribeKeySpace(space), tls ? ", over TLS" : "",
                       uses_etcd_api ? ", through etcd's API" : "",
-                      to_follower ? ", at a follower" : "");
+                      target == Target::kFollower ? ", at a follower" : "",
+                      target == Target::kAll ? ", at all members" : "");
 }
 
 std::string FormatNumber(double number) {
@@ -191,7 +222,8 @@ std::string ToText(const Comparison& comparison) {
   std::string text;
   if (!comparison.loads.empty()) {
     text += TextTable(LoadTable(comparison)) + NoteOnLoad(comparison) + "\n" +
-            CostTitle(comparison) + ":\n" + TextTable(CostTable(comparison));
+            CostTitle(comparison) + ":\n" + TextTable(CostTable(comparison)) +
+            ThreadSection(comparison);
   }
   for (const char* const unit : {"seconds", "bytes"}) {
     if (const Table table = ScenarioTable(comparison, unit); !table.empty()) {
@@ -219,7 +251,9 @@ std::string ToJson(const Comparison& comparison) {
            {"servers_cpu_us_per_op", ToJson(load.Of(store, &ServersMicroseconds))},
            {"written_bytes_per_op", ToJson(load.Of(store, &WrittenBytesPerOperation))},
            {"servers_memory_mib", ToJson(load.Of(store, &MemoryMebibytes))},
-           {"disk_mib", ToJson(load.Of(store, &DiskMebibytes))}});
+           {"disk_mib", ToJson(load.Of(store, &DiskMebibytes))},
+           {"leader_threads", ToJson(load.Threads(store, MemberRole::kLeader))},
+           {"follower_threads", ToJson(load.Threads(store, MemberRole::kFollower))}});
     }
     text += JsonLine(json);
   }

@@ -4,6 +4,7 @@
 #define LOCKSTEP_SERVER_TOOLS_BENCH_COMPARISON_H_
 
 #include <array>
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <vector>
@@ -38,6 +39,8 @@ struct ComparedLoad {
   Spread Of(std::size_t store, const Metric& metric) const;
   // Summarizes the first store's throughput divided by the second's in the same round.
   Spread Ratio() const;
+  // Averages the threads of one store's members with this role over all rounds.
+  ThreadCosts Threads(std::size_t store, MemberRole role) const;
   // Whether other programs used enough CPU time to make a measurement unreliable.
   bool disturbed() const;
 };
@@ -52,14 +55,17 @@ struct ComparedScenario {
   Spread Of(std::size_t store) const;
 };
 
+// The members that receive the load.
+enum class Target : std::uint8_t { kLeader, kFollower, kAll };
+
 struct Comparison {
   Pair<std::string> names;
   Pair<std::string> versions;
   KeySpace space;
   bool tls = false;
   bool uses_etcd_api = false;  // for both stores
-  bool to_follower = false;    // the load went to a follower
-  std::size_t nodes = 3;       // per cluster
+  Target target = Target::kLeader;
+  std::size_t nodes = 3;  // per cluster
   std::vector<ComparedLoad> loads;
   std::vector<ComparedScenario> scenarios;
 

@@ -26,6 +26,19 @@ std::optional<std::uint64_t> CountKeys(std::string_view message) {
   return reader.Done() ? std::optional(keys) : std::nullopt;
 }
 
+// Returns the revision of a TxnResponse that succeeded with one operation, else 0. Unlike a full parse, this does not
+// allocate.
+std::uint64_t RevisionOfUpdate(std::string_view message) {
+  kv::CanonicalReader reader(message);
+  kv::CanonicalReader header(
+      reader.Present(pb::TxnResponse::kHeaderFieldNumber).value_or(std::string_view()));
+  (void)header.Number(pb::ResponseHeader::kClusterIdFieldNumber);
+  (void)header.Number(pb::ResponseHeader::kMemberIdFieldNumber);
+  const bool succeeded = reader.Number(pb::TxnResponse::kSucceededFieldNumber) != 0 &&
+                         reader.Present(pb::TxnResponse::kResponsesFieldNumber) && reader.Done();
+  return succeeded ? header.Number(pb::ResponseHeader::kRevisionFieldNumber) : 0;
+}
+
 class EtcdApi : public Api {
  public:
   using Api::Api;
@@ -49,7 +62,7 @@ class EtcdApi : public Api {
       case Operation::kCompareAndSet:
       case Operation::kTxn:
         EncodeTransaction(request);
-        call->SetRequest(txn_);
+        call->SetRequest(update_);
         return "/etcdserverpb.KV/Txn";
       case Operation::kLease:
       case Operation::kGrant:
@@ -140,18 +153,28 @@ class EtcdApi : public Api {
     }
   }
 
+  // As kube-apiserver does: puts if the key's mod revision is unchanged, else reads it.
   void EncodeTransaction(const Request& request) {
-    txn_.Clear();
-    pb::Compare& compare = *txn_.add_compare();
-    compare.set_result(pb::Compare::EQUAL);
-    compare.set_target(pb::Compare::MOD);
+    if (update_.compare().empty()) {
+      pb::Compare& compare = *update_.add_compare();
+      compare.set_result(pb::Compare::EQUAL);
+      compare.set_target(pb::Compare::MOD);
+      update_.add_success();
+      update_.add_failure();
+    }
+    pb::Compare& compare = *update_.mutable_compare(0);
     compare.set_key(request.key);
     compare.set_mod_revision(static_cast<std::int64_t>(request.mod_revision));
-    AddPut(request.key, request.value);
-    txn_.add_failure()->mutable_request_range()->set_key(request.key);
+    pb::PutRequest& put = *update_.mutable_success(0)->mutable_request_put();
+    put.set_key(request.key);
+    put.set_value(request.value);
+    update_.mutable_failure(0)->mutable_request_range()->set_key(request.key);
   }
 
   std::optional<Response> DecodeTransaction(std::string_view message) {
+    if (const std::uint64_t revision = RevisionOfUpdate(message); revision != 0) {
+      return Response{.succeeded = true, .mod_revision = revision, .revision = revision};
+    }
     if (!txn_response_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
         txn_response_.responses_size() != 1) {
       return std::nullopt;
@@ -209,6 +232,7 @@ class EtcdApi : public Api {
   pb::PutResponse put_response_;
   pb::RangeRequest range_;
   pb::TxnRequest txn_;
+  pb::TxnRequest update_;
   pb::TxnResponse txn_response_;
 };
 

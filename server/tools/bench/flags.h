@@ -38,11 +38,11 @@ absl::StatusOr<Number> ParseNumber(const std::string& flag, std::string_view tex
 // Parses a list such as "1,100,10000".
 template <class Number>
 absl::StatusOr<std::vector<Number>> ParseNumbers(const std::string& flag, const std::string& text,
-                                                 Number max) {
+                                                 Number min, Number max) {
   std::vector<Number> numbers;
   for (const absl::string_view part : absl::StrSplit(text, ',')) {
     LOCKSTEP_ASSIGN_OR_RETURN(numbers.emplace_back(),
-                              ParseNumber<Number>(flag, std::string(part), 1, max));
+                              ParseNumber<Number>(flag, std::string(part), min, max));
   }
   return numbers;
 }

@@ -16,9 +16,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client/session.h"
-#include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
+#include "server/tools/bench/revisions.h"
 #include "server/tools/bench/usage.h"
 #include "server/tools/bench/watches.h"
 #include "server/tools/bench/workload.h"
@@ -30,8 +30,6 @@ namespace {
 constexpr Duration kTickInterval = Milliseconds(100);
 // Limits the distinct error texts, which may contain a different detail each time.
 constexpr std::size_t kReasonsMax = 20;
-
-constexpr std::size_t kApiServers = 3;  // each watches all keys
 
 struct Channel;
 
@@ -63,44 +61,6 @@ struct Channel {
   std::deque<Slot*> held_back;  // writes that wait for the session's capacity
   bool polls_writable = false;
 };
-
-// Returns the mod revision of each key, listed through etcd's API as by a starting Kubernetes API server. `timeout`
-// applies to each page. Returns NotFound if a key is missing.
-absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
-                                                         const KeySpace& space, Duration timeout,
-                                                         const rpc::TlsClient* tls) {
-  constexpr std::int64_t kPage = 10'000;
-  std::vector<std::uint64_t> revisions;
-  revisions.reserve(space.keys);
-  etcdserverpb::RangeRequest request;
-  request.set_range_end(KeyOf(space.keys, space.key_size));
-  request.set_limit(kPage);
-  request.set_keys_only(true);
-  while (revisions.size() < space.keys) {
-    request.set_key(KeyOf(revisions.size(), space.key_size));
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const std::string response,
-        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
-    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
-    etcdserverpb::RangeResponse page;
-    if (!page.ParseFromString(response)) {
-      return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
-    }
-    const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);
-    for (const mvccpb::KeyValue& found : page.kvs()) {
-      if (found.key() != KeyOf(revisions.size(), space.key_size)) {
-        break;
-      }
-      revisions.push_back(static_cast<std::uint64_t>(found.mod_revision()));
-    }
-    if (revisions.size() != end) {
-      return absl::NotFoundError(absl::StrCat(address.ToString(), ": there is no key ",
-                                              KeyOf(revisions.size(), space.key_size),
-                                              ": use --fill"));
-    }
-  }
-  return revisions;
-}
 
 class Load {
  public:
@@ -138,13 +98,19 @@ class Load {
     return now_ >= until_ && (result_.operations > 0 || !result_.errors.empty() || in_flight_ == 0);
   }
 
+  // Returns the revision of the last kTxn; 0 if none has succeeded.
+  std::uint64_t LastUpdate() const {
+    const std::uint64_t last = std::ranges::max(revisions_);
+    return last > listed_revision_ ? last : 0;
+  }
+
   void BeginNext(Slot* slot, Instant due);
   void Send(Slot* slot);
   void SendDue();
   void CompactIfDue();
   void CancelIfTimedOut(Slot* slot);
   void OnCallDone(Slot* slot);
-  void OnEvent(std::string_view value);
+  void OnEvent(const WatchEvent& event);
   // Reuses `slot` after its request has completed.
   void Recycle(Slot* slot);
   void CountError(const std::string& reason);
@@ -168,6 +134,7 @@ class Load {
   std::vector<Slot*> idle_;  // open loop: slots without a request
   std::unique_ptr<Watches> watches_;
   std::vector<std::uint64_t> revisions_;  // kTxn: the last seen mod revision of each key
+  std::uint64_t listed_revision_ = 0;     // the highest of them at the start
 
   LoadResult result_;
   Instant now_;  // when the current input arrived
@@ -186,6 +153,12 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
   if (options_.mix.Has(Operation::kTxn)) {
     LOCKSTEP_ASSIGN_OR_RETURN(
         revisions_, ListRevisions(addresses.front(), options_.space, options_.timeout, api_.tls()));
+    const auto newest = std::ranges::max_element(revisions_);
+    listed_revision_ = *newest;
+    if (options_.space.distribution == Distribution::kRoundRobin) {
+      // Otherwise short measurements would repeat the same keys, whose values are cached.
+      workload_.ResumeAfter(static_cast<std::uint64_t>(newest - revisions_.begin()));
+    }
   }
   for (int i = 0; i < options_.connections; ++i) {
     auto channel = std::make_unique<Channel>();
@@ -206,21 +179,18 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
   }
   epoll_event event{.events = EPOLLIN, .data = {.ptr = nullptr}};
   epoll_ctl(epoll_, EPOLL_CTL_ADD, timer_, &event);
-  return options_.mix.Has(Operation::kWatch) || options_.mix.is_kubernetes ? Watch(addresses)
-                                                                           : absl::OkStatus();
+  return options_.mix.watchers > 0 ? Watch(addresses) : absl::OkStatus();
 }
 
 // Watches all keys, over as many streams as there are connections for requests.
 absl::Status Load::Watch(const std::vector<Address>& addresses) {
-  const std::size_t size = options_.space.key_size;
-  const bool is_kubernetes = options_.mix.is_kubernetes;
+  const KeySpace& space = options_.space;
   const std::vector<WatchedKeys> all(
-      is_kubernetes ? kApiServers : options_.mix.watchers,
-      {KeyOf(0, size), KeyOf(options_.space.keys, size), is_kubernetes});
+      options_.mix.watchers, {space.Key(0), space.Key(space.keys), options_.mix.has_api_servers()});
   LOCKSTEP_ASSIGN_OR_RETURN(
       watches_,
       Watches::Open(addresses, api_.tls(), all, static_cast<std::size_t>(options_.connections),
-                    options_.timeout, [this](std::string_view value) { OnEvent(value); }));
+                    options_.timeout, [this](const WatchEvent& put) { OnEvent(put); }));
   epoll_event event{.events = EPOLLIN, .data = {.ptr = watches_.get()}};
   epoll_ctl(epoll_, EPOLL_CTL_ADD, watches_->fd(), &event);
   return absl::OkStatus();
@@ -292,16 +262,19 @@ void Load::CountError(const std::string& reason) {
   ++result_.errors[known ? reason : "other reasons"];
 }
 
-void Load::OnEvent(std::string_view value) {
-  if (options_.mix.is_kubernetes) {
+void Load::OnEvent(const WatchEvent& event) {
+  if (options_.mix.has_api_servers()) {
     result_.events += measuring_ && !stopped_ ? 1 : 0;
+    if (event.lacks_previous && options_.mix.preset == Preset::kHeartbeats) {
+      CountError("an event lacks the previous value");
+    }
     return;
   }
   PutStamp stamp;
-  if (value.size() < sizeof(stamp)) {
+  if (event.value.size() < sizeof(stamp)) {
     return;  // another client wrote it
   }
-  std::memcpy(&stamp, value.data(), sizeof(stamp));
+  std::memcpy(&stamp, event.value.data(), sizeof(stamp));
   if (stamp.slot >= slots_.size()) {
     return;
   }
@@ -500,6 +473,10 @@ absl::StatusOr<LoadResult> Load::Run() {
   }
   if (!stopped_) {
     LOCKSTEP_RETURN_IF_ERROR(Stop());
+  }
+  if (options_.mix.has_api_servers() && watches_ != nullptr) {
+    LOCKSTEP_RETURN_IF_ERROR(watches_->WaitForRevision(LastUpdate(), options_.timeout));
+    result_.watch_lag_seconds = ToSeconds(Now() - now_);
   }
   return std::move(result_);
 }

@@ -54,7 +54,8 @@ struct LoadResult {
   std::map<std::string, std::uint64_t> errors;
   // With a rate: requests that were due, but were never sent because of the concurrency limit.
   std::uint64_t unsent = 0;
-  std::uint64_t events = 0;       // received by the watches of Mix::Kubernetes()
+  std::uint64_t events = 0;       // received by the watchers of API servers
+  double watch_lag_seconds = 0;   // from the last response until those watchers had all changes
   std::uint64_t compactions = 0;  // including those of the warm-up
   Usage usage;                    // CPU time, memory and disk writes
 

@@ -101,9 +101,9 @@ absl::StatusOr<ExitCode> RunSeries(const RunCommand& command, bool json) {
   bool failed = false;
   const auto measure = [&](const LoadOptions& options,
                            const std::vector<Address>& addresses) -> absl::Status {
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const Measurement measurement,
-        MeasureLoad(WorkloadName(options), *api, addresses, options, command.servers));
+    LOCKSTEP_ASSIGN_OR_RETURN(const Measurement measurement,
+                              MeasureLoad(WorkloadName(options), *api, addresses, options,
+                                          WithRoles(command.servers, *api, command.endpoints)));
     absl::Status printed = Print(json ? ToJson(measurement) : TableRows(measurement));
     std::cerr << DescribeFailures(measurement);
     failed = failed || measurement.failed();
@@ -119,6 +119,15 @@ absl::StatusOr<ExitCode> RunSeries(const RunCommand& command, bool json) {
     }
   }
   return failed ? ExitCode::kFailed : ExitCode::kOk;
+}
+
+std::vector<Address> AddressesOf(const Cluster& cluster, std::size_t leader, Target target) {
+  std::vector<Address> addresses = cluster.endpoints();
+  // Connections may not divide evenly, so both stores start at the same role.
+  const std::size_t first = target == Target::kFollower ? (leader + 1) % cluster.size() : leader;
+  std::ranges::rotate(addresses, addresses.begin() + static_cast<std::ptrdiff_t>(first));
+  addresses.resize(target == Target::kAll ? addresses.size() : 1);
+  return addresses;
 }
 
 class Comparer {
@@ -182,7 +191,7 @@ class Comparer {
       comparison_.versions.at(store) = version;
     }
     comparison_.space = command_.series.load.space;
-    comparison_.to_follower = command_.to_follower;
+    comparison_.target = command_.target;
     comparison_.tls = command_.tls;
     comparison_.uses_etcd_api = command_.clusters.front().uses_etcd_api;
     comparison_.nodes = clusters_.front()->size();
@@ -226,10 +235,10 @@ class Comparer {
     const bool fills = options.requests != 0;
     const std::string label = absl::StrCat(name, ", ", WorkloadName(options));
     options.sessions = options.sessions && !cluster.config().uses_etcd_api;
-    const std::size_t target =
-        command_.to_follower && !fills ? (leader + 1) % cluster.size() : leader;
-    absl::StatusOr<Measurement> measurement = MeasureLoad(
-        label, cluster.api(), {cluster.endpoints()[target]}, options, cluster.servers());
+    absl::StatusOr<Measurement> measurement =
+        MeasureLoad(label, cluster.api(),
+                    AddressesOf(cluster, leader, fills ? Target::kLeader : command_.target),
+                    options, WithRoles(cluster.servers(), cluster.api(), cluster.endpoints()));
     if (!measurement.ok()) {
       return absl::Status(measurement.status().code(),
                           absl::StrCat(label, ": ", measurement.status().message()));

@@ -55,7 +55,8 @@ void AddRun(CLI::App& app, RunArguments* a) {
   AddSeriesFlags(app, &a->series);
   AddOption(app, "--pids", "[NAME=]PID,...", &a->pids,
             "Process IDs of the servers on this machine, optionally named, to report their "
-            "cost per operation.");
+            "cost per operation and thread. With one for each of --endpoints, in the same order, "
+            "the report marks the leader.");
 }
 
 absl::Status ParseServers(const std::string& pids, std::vector<ServerProcess>* servers) {
@@ -85,9 +86,9 @@ absl::Status CheckSupported(bool etcd, const std::vector<Mix>& mixes) {
         return Invalid(absl::StrCat("--op: etcd has no ", NameOf(part.operation)));
       }
       if (!etcd && !LockstepSupports(part.operation)) {
-        return Invalid(
-            absl::StrCat("--op: ", mix.is_kubernetes ? "kubernetes" : NameOf(part.operation),
-                         " requires --api etcd"));
+        return Invalid(absl::StrCat(
+            "--op: ", mix.preset != Preset::kNone ? mix.ToString() : NameOf(part.operation),
+            " requires --api etcd"));
       }
     }
   }
@@ -154,8 +155,8 @@ void AddCompare(CLI::App& app, CompareArguments* a) {
   AddOption(app, "--lockstepd-flags", "TEXT", &a->lockstepd_flags,
             "Additional flags for the lockstepd nodes, such as '--lease-reads on'.");
   AddOption(app, "--api", "lockstep|etcd", &a->api, "API through which lockstepd is measured.");
-  AddOption(app, "--to", "leader|follower", &a->to,
-            "Node that receives the load. Writes to a follower require --api etcd.");
+  AddOption(app, "--to", "leader|follower|all", &a->to,
+            "Members that receive the load. Writes to a follower require --api etcd.");
   AddOption(app, "--etcd", "PATH", &a->etcd,
             "Path to the etcd to compare with. Default: the one in PATH.")
       ->default_str("");
@@ -180,6 +181,19 @@ void AddCompare(CLI::App& app, CompareArguments* a) {
   app.footer(
       "With --failover, --restart, --catch-up, --watch-memory or --lease-memory, other load is\n"
       "measured only if --op is given.");
+}
+
+absl::StatusOr<Target> ParseTarget(const std::string& text) {
+  if (text == "leader") {
+    return Target::kLeader;
+  }
+  if (text == "follower") {
+    return Target::kFollower;
+  }
+  if (text == "all") {
+    return Target::kAll;
+  }
+  return Invalid(absl::StrCat("--to: '", text, "' is not one of leader, follower, all"));
 }
 
 absl::StatusOr<Command> MakeCompare(const CLI::App& app, const CompareArguments& a) {
@@ -212,8 +226,8 @@ absl::StatusOr<Command> MakeCompare(const CLI::App& app, const CompareArguments&
     }
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckApiFlags(uses_etcd_api, command.series));
-  LOCKSTEP_ASSIGN_OR_RETURN(command.to_follower, ParseChoice("--to", a.to, "leader", "follower"));
-  if (command.to_follower && nodes < 2) {
+  LOCKSTEP_ASSIGN_OR_RETURN(command.target, ParseTarget(a.to));
+  if (command.target == Target::kFollower && nodes < 2) {
     return Invalid("--to follower requires at least two --nodes");
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckWrites(a.to, uses_etcd_api, command.series));

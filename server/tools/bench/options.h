@@ -13,6 +13,7 @@
 #include "net/tls.h"
 #include "server/node/base/address.h"
 #include "server/tools/bench/cluster.h"
+#include "server/tools/bench/comparison.h"
 #include "server/tools/bench/series.h"
 
 namespace lockstep::server::bench {
@@ -40,9 +41,9 @@ struct CompareCommand {
   int rounds = 0;
   std::vector<std::string> scenarios;  // names of measurements other than load
   std::string directory;
-  std::string html;          // the report's path; empty: none
-  bool to_follower = false;  // send the load to a follower
-  bool tls = false;          // with generated certificates
+  std::string html;  // the report's path; empty: none
+  Target target = Target::kLeader;
+  bool tls = false;  // with generated certificates
 };
 
 using Command = std::variant<RunCommand, CompareCommand>;

@@ -1,6 +1,7 @@
 #include "server/tools/bench/report.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <nlohmann/json.hpp>
 
@@ -58,6 +59,37 @@ std::string CostLine(const LoadResult& result) {
       1e6 * result.PerOperation(result.usage.servers_cpu_seconds()), cpu, written, memory);
 }
 
+// Returns a line for each server.
+std::string ThreadLines(const LoadResult& result) {
+  std::string text;
+  for (const Usage::Process& server : result.usage.servers) {
+    ThreadCosts costs;
+    costs.Add(server, result.operations);
+    if (const std::string kinds = costs.ToString(); !kinds.empty()) {
+      absl::StrAppend(&text, "  threads of ", NameOf(server.role),
+                      server.role == MemberRole::kUnknown ? "" : " ", server.name, ", us: ", kinds,
+                      "\n");
+    }
+  }
+  return text;
+}
+
+Json ServerJson(const Usage::Process& server, const LoadResult& result) {
+  Json json = {{"name", server.name},
+               {"cpu_ms_per_op", 1e3 * result.PerOperation(server.cpu_seconds)},
+               {"resident_bytes", server.resident_bytes}};
+  if (server.written_bytes) {
+    json["written_bytes_per_op"] = result.PerOperation(static_cast<double>(*server.written_bytes));
+  }
+  if (server.role != MemberRole::kUnknown) {
+    json["role"] = NameOf(server.role);
+  }
+  ThreadCosts costs;
+  costs.Add(server, result.operations);
+  json["threads"] = ToJson(costs);
+  return json;
+}
+
 }  // namespace
 
 bool Measurement::disturbed() const {
@@ -67,6 +99,16 @@ bool Measurement::disturbed() const {
 
 std::string JsonLine(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+Json ToJson(const ThreadCosts& costs) {
+  Json json = Json::object();
+  for (const ThreadKind& kind : costs.PerOperation()) {
+    json[kind.name] = {{"count", kind.threads},
+                       {"cpu_us_per_op", 1e6 * kind.cpu_seconds},
+                       {"busiest_cpu_us_per_op", 1e6 * kind.busiest_cpu_seconds}};
+  }
+  return json;
 }
 
 std::string WithCommas(std::uint64_t number) {
@@ -79,9 +121,11 @@ std::string WithCommas(std::uint64_t number) {
 }
 
 std::string DescribeKeySpace(const KeySpace& space) {
+  constexpr std::array<const char*, 3> kNames = {"values", "pods", "node leases"};
   const bool is_range = space.largest_value() > space.value_size;
   return absl::StrCat(WithCommas(space.keys), " keys of ", space.key_size, " bytes, ",
-                      space.has_pods ? "pods" : "values", " of ", WithCommas(space.value_size),
+                      kNames.at(static_cast<std::size_t>(space.objects)), " of ",
+                      WithCommas(space.value_size),
                       is_range ? " to " + WithCommas(space.largest_value()) : "", " bytes");
 }
 
@@ -103,7 +147,7 @@ std::string TableRows(const Measurement& m) {
     }
   }
   if (!result.usage.servers.empty()) {
-    absl::StrAppend(&text, CostLine(result));
+    absl::StrAppend(&text, CostLine(result), ThreadLines(result));
   }
   if (m.disturbed()) {
     absl::StrAppendFormat(&text, "  * other programs used %.2f processors meanwhile\n",
@@ -127,6 +171,10 @@ std::string DescribeFailures(const Measurement& m) {
                     "the store did not keep up with --rate: ", WithCommas(m.result.unsent),
                     " requests were never sent\n");
   }
+  if (m.result.watch_lag_seconds > 1) {
+    absl::StrAppendFormat(&text, "%sthe watchers were %.1f s behind at the end\n", prefix,
+                          m.result.watch_lag_seconds);
+  }
   return text;
 }
 
@@ -149,8 +197,9 @@ std::string ToJson(const Measurement& m) {
       json["by_op"][NameOf(part.operation)] = LatencyJson(result.latencies[operation]);
     }
   }
-  if (m.mix.is_kubernetes) {
+  if (m.mix.has_api_servers()) {
     json["events"] = result.events;
+    json["watch_lag_s"] = result.watch_lag_seconds;
   }
   if (result.compactions > 0) {
     json["compactions"] = result.compactions;
@@ -166,14 +215,7 @@ std::string ToJson(const Measurement& m) {
     json["others_processors"] = result.usage.other_processors();
     json["disturbed"] = m.disturbed();
     for (const Usage::Process& server : result.usage.servers) {
-      Json one = {{"name", server.name},
-                  {"cpu_ms_per_op", 1e3 * result.PerOperation(server.cpu_seconds)},
-                  {"resident_bytes", server.resident_bytes}};
-      if (server.written_bytes) {
-        one["written_bytes_per_op"] =
-            result.PerOperation(static_cast<double>(*server.written_bytes));
-      }
-      json["servers"].push_back(one);
+      json["servers"].push_back(ServerJson(server, result));
     }
   }
   return JsonLine(json);

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "server/tools/bench/load.h"
+#include "server/tools/bench/thread_costs.h"
 
 namespace lockstep::server::bench {
 
@@ -30,6 +31,9 @@ struct Measurement {
 using Json = nlohmann::ordered_json;
 // Serializes `json` as one line, replacing invalid UTF-8.
 std::string JsonLine(const Json& json);
+
+// Returns an object with a member for each kind of thread.
+Json ToJson(const ThreadCosts& costs);
 
 // "12,345".
 std::string WithCommas(std::uint64_t number);

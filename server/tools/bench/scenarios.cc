@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -157,14 +156,14 @@ absl::StatusOr<double> MemoryOfWatch(Cluster& cluster, const LoadOptions& load) 
   LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, RestartAndFindLeader(cluster));
   std::vector<WatchedKeys> keys;
   for (std::uint64_t i = 0; i < kObjects; ++i) {
-    keys.push_back({KeyOf(i, load.space.key_size), ""});
+    keys.push_back({load.space.Key(i), ""});
   }
   const UsageMeter meter({cluster.servers()[leader]});
   LOCKSTEP_ASSIGN_OR_RETURN(const Usage before, meter.Read());
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<Watches> watches,
                             Watches::Open({cluster.endpoints()[leader]}, cluster.tls().get(), keys,
                                           static_cast<std::size_t>(load.connections), load.timeout,
-                                          [](std::string_view) {}));
+                                          [](const WatchEvent&) {}));
   LOCKSTEP_ASSIGN_OR_RETURN(const Usage after, meter.Read());
   return (after.servers_resident_bytes() - before.servers_resident_bytes()) / kObjects;
 }

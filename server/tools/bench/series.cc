@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "server/tools/bench/flags.h"
+#include "server/tools/bench/node_lease.h"
 #include "storage/status.h"
 
 namespace lockstep::server::bench {
@@ -26,27 +27,40 @@ constexpr char kDefaultRangeKeys[] = "1,100,10000";
 constexpr char kDefaultWatchers[] = "1,100,1000";
 constexpr char kDefaultLeases[] = "10000";
 
-constexpr char kKubernetes[] = "kubernetes";
+// Returns kNone if `name` is no preset.
+Preset PresetNamed(const std::string& name) {
+  const auto* const found = absl::c_find(kPresetNames, name);
+  return found == kPresetNames.end() ? Preset::kNone
+                                     : static_cast<Preset>(found - kPresetNames.begin());
+}
 
-SeriesArguments WithKubernetesDefaults(const CLI::App& app, SeriesArguments a) {
-  // The first compaction comes after two intervals; the measurement begins 30 s later.
-  for (const auto& [flag, field, value] :
-       {std::tuple("--value-size", &a.value_size, "4000-20000"),
-        std::tuple("--values", &a.values, "pods"),
-        std::tuple("--compact-every", &a.compact_every, "5s"),
-        std::tuple("--warmup", &a.warmup, "40s"), std::tuple("--duration", &a.duration, "20s"),
-        std::tuple("--concurrency", &a.concurrency, "64")}) {
+SeriesArguments WithPresetDefaults(const CLI::App& app, SeriesArguments a) {
+  const auto set_default = [&app](const char* flag, std::string& field, const char* value) {
     if (app.count(flag) == 0) {
-      *field = value;
+      field = value;
     }
+  };
+  const Preset preset = PresetNamed(a.operations);
+  if (preset == Preset::kKubernetes) {
+    set_default("--value-size", a.value_size, "4000-20000");
+    set_default("--values", a.values, "pods");
+    // The first compaction comes after two intervals; the measurement begins 30 s later.
+    set_default("--compact-every", a.compact_every, "5s");
+    set_default("--warmup", a.warmup, "40s");
+    set_default("--duration", a.duration, "20s");
+    set_default("--concurrency", a.concurrency, "64");
+  } else if (preset == Preset::kHeartbeats) {
+    set_default("--keys", a.keys, "1000000");
+    set_default("--compact-every", a.compact_every, "5m");
+    set_default("--concurrency", a.concurrency, "512");
   }
   return a;
 }
 
 // Parses one operation, or a mix such as "get:80+put:20".
 absl::StatusOr<Mix> ParseMix(const std::string& text) {
-  if (text == kKubernetes) {
-    return Mix::Kubernetes();
+  if (const Preset preset = PresetNamed(text); preset != Preset::kNone) {
+    return Mix::Of(preset);
   }
   Mix mix;
   int sum = 0;
@@ -56,8 +70,8 @@ absl::StatusOr<Mix> ParseMix(const std::string& text) {
     const auto* const name = std::find(kOperationNames.begin(), end, split.first);
     if (name == end) {
       return Invalid(absl::StrCat("--op: '", split.first, "' is not one of ",
-                                  absl::StrJoin(kOperationNames.begin(), end, ", "), ", ",
-                                  kKubernetes));
+                                  absl::StrJoin(kOperationNames.begin(), end, ", "),
+                                  absl::StrJoin(kPresetNames, ", ")));
     }
     const bool alone = part == text && split.second.empty();
     LOCKSTEP_ASSIGN_OR_RETURN(const int percent,
@@ -82,7 +96,7 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
   };
   for (const auto& [flag, is_given, operation] :
        {std::tuple("--range-keys", a.range_keys.has_value(), Operation::kRange),
-        std::tuple("--watchers", a.watchers.has_value(), Operation::kWatch),
+        std::tuple("--watchers", a.watchers && !mixes.front().has_api_servers(), Operation::kWatch),
         std::tuple("--leases", a.leases.has_value(), Operation::kKeepAlive)}) {
     if (is_given && !has(operation)) {
       return Invalid(absl::StrCat(flag, " requires --op ", NameOf(operation)));
@@ -93,9 +107,10 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
       return Invalid(absl::StrCat("--range-keys: a range of ", mix.range_keys,
                                   " keys, and there are ", space.keys, " (--keys)"));
     }
-  }
-  if (mixes.size() > 1 && absl::c_any_of(mixes, [](const Mix& mix) { return mix.is_kubernetes; })) {
-    return Invalid("--op: kubernetes has defaults of its own, and must be the only operation");
+    if (mix.preset != Preset::kNone && mix.preset != PresetNamed(a.operations)) {
+      return Invalid(absl::StrCat("--op: ", mix.ToString(),
+                                  " has defaults of its own, and must be the only operation"));
+    }
   }
   if (has(Operation::kTxn) && space.keys > kKeysOfTxnMax) {
     return Invalid(absl::StrCat("--keys: at most ", kKeysOfTxnMax, " with --op txn"));
@@ -108,21 +123,22 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
 
 // Ranges are measured with each number of keys, and watches with each number of watchers.
 absl::Status ParseMixes(const SeriesArguments& a, const KeySpace& space, std::vector<Mix>* mixes) {
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const auto range_keys,
-      ParseNumbers("--range-keys", a.range_keys.value_or(kDefaultRangeKeys), kKeysMax));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const auto watchers,
-      ParseNumbers("--watchers", a.watchers.value_or(kDefaultWatchers), kWatchersMax));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto range_keys,
+                            ParseNumbers("--range-keys", a.range_keys.value_or(kDefaultRangeKeys),
+                                         std::uint64_t{1}, kKeysMax));
+  const std::uint64_t watchers_min = Mix::Of(PresetNamed(a.operations)).has_api_servers() ? 0 : 1;
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto watchers,
+                            ParseNumbers("--watchers", a.watchers.value_or(kDefaultWatchers),
+                                         watchers_min, kWatchersMax));
   for (const absl::string_view part : absl::StrSplit(a.operations, ',')) {
     LOCKSTEP_ASSIGN_OR_RETURN(Mix mix, ParseMix(std::string(part)));
     if (mix.Has(Operation::kRange)) {
       for (const std::uint64_t keys : range_keys) {
         mixes->push_back({.parts = mix.parts, .range_keys = keys});
       }
-    } else if (mix.Has(Operation::kWatch)) {
+    } else if (mix.Has(Operation::kWatch) || (mix.preset != Preset::kNone && a.watchers)) {
       for (const std::uint64_t number : watchers) {
-        mixes->push_back({.parts = mix.parts, .watchers = number});
+        mixes->push_back({.parts = mix.parts, .watchers = number, .preset = mix.preset});
       }
     } else {
       mixes->push_back(std::move(mix));
@@ -131,8 +147,24 @@ absl::Status ParseMixes(const SeriesArguments& a, const KeySpace& space, std::ve
   return CheckMixes(a, space, *mixes);
 }
 
-absl::Status ParseKeySpace(const SeriesArguments& a, KeySpace* space) {
+absl::Status UseNodeLeases(const CLI::App& app, KeySpace* space) {
+  for (const char* const flag : {"--key-size", "--value-size", "--values", "--distribution"}) {
+    if (app.count(flag) != 0) {
+      return Invalid(absl::StrCat(flag, " does not apply to --op heartbeats"));
+    }
+  }
+  space->key_size = NodeLeaseKeySize();
+  space->value_size = NodeLeaseSize();
+  space->distribution = Distribution::kRoundRobin;
+  space->objects = Objects::kNodeLeases;
+  return absl::OkStatus();
+}
+
+absl::Status ParseKeySpace(const CLI::App& app, const SeriesArguments& a, KeySpace* space) {
   LOCKSTEP_ASSIGN_OR_RETURN(space->keys, ParseNumber<std::uint64_t>("--keys", a.keys, 1, kKeysMax));
+  if (PresetNamed(a.operations) == Preset::kHeartbeats) {
+    return UseNodeLeases(app, space);
+  }
   LOCKSTEP_ASSIGN_OR_RETURN(space->key_size,
                             ParseNumber<std::size_t>("--key-size", a.key_size, kKeySizeMin, 65536));
   const std::size_t dash = a.value_size.find('-', 1);
@@ -145,7 +177,9 @@ absl::Status ParseKeySpace(const SeriesArguments& a, KeySpace* space) {
         ParseNumber<std::size_t>("--value-size", a.value_size.substr(dash + 1), space->value_size,
                                  1 << 30));
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(space->has_pods, ParseChoice("--values", a.values, "random", "pods"));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_pods,
+                            ParseChoice("--values", a.values, "random", "pods"));
+  space->objects = has_pods ? Objects::kPods : Objects::kRandom;
   if (a.distribution == "zipf") {
     space->distribution = Distribution::kZipf;
   } else if (a.distribution == "sequential") {
@@ -168,7 +202,9 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
       "objects); watch (from a put to the event at each watcher); lease (grant, then revoke); "
       "keep-alive; list (the next page of 100 keys); kubernetes (updates of pods and node "
       "leases, gets and lists, with three watchers: --values pods --value-size 4000-20000 "
-      "--compact-every 5s --warmup 40s --duration 20s --concurrency 64, unless given).");
+      "--compact-every 5s --warmup 40s --duration 20s --concurrency 64, unless given); "
+      "heartbeats (txn on the Lease object of each Kubernetes node in turn, with three watchers: "
+      "--keys 1000000 --compact-every 5m --concurrency 512, unless given).");
   AddOption(app, "--concurrency", "N,...", &a->concurrency,
             "Numbers of requests in flight, measured in turn. With --rate: the maximum.");
   AddOption(app, "--range-keys", "N,...", &a->range_keys,
@@ -176,7 +212,7 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
                 "Numbers of keys in a range, measured in turn. Default: ", kDefaultRangeKeys, "."));
   AddOption(app, "--watchers", "N,...", &a->watchers,
             absl::StrCat("Numbers of watchers on all keys, measured in turn. Default: ",
-                         kDefaultWatchers, "."));
+                         kDefaultWatchers, "; for kubernetes and heartbeats, 3."));
   AddOption(app, "--leases", "N", &a->leases,
             absl::StrCat("Number of leases to keep alive. Default: ", kDefaultLeases, "."));
   AddOption(app, "--connections", "N", &a->connections,
@@ -208,14 +244,13 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
 }
 
 absl::StatusOr<Series> MakeSeries(const CLI::App& app, const SeriesArguments& arguments) {
-  const SeriesArguments a =
-      arguments.operations == kKubernetes ? WithKubernetesDefaults(app, arguments) : arguments;
+  const SeriesArguments a = WithPresetDefaults(app, arguments);
   Series series;
   LoadOptions& load = series.load;
-  LOCKSTEP_RETURN_IF_ERROR(ParseKeySpace(a, &load.space));
+  LOCKSTEP_RETURN_IF_ERROR(ParseKeySpace(app, a, &load.space));
   LOCKSTEP_RETURN_IF_ERROR(ParseMixes(a, load.space, &series.mixes));
   LOCKSTEP_ASSIGN_OR_RETURN(series.concurrencies,
-                            ParseNumbers("--concurrency", a.concurrency, kConcurrencyMax));
+                            ParseNumbers("--concurrency", a.concurrency, 1, kConcurrencyMax));
   if (a.connections) {
     LOCKSTEP_ASSIGN_OR_RETURN(series.connections,
                               ParseNumber("--connections", *a.connections, 1, 10'000));

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <ctime>
+#include <filesystem>
 #include <fstream>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status.h"
 
@@ -37,6 +39,24 @@ std::optional<std::uint64_t> WrittenBytes(pid_t pid) {
   return std::nullopt;
 }
 
+// Omits a thread that exits meanwhile, and all if the kernel has no scheduler statistics.
+std::vector<Usage::Thread> ThreadsOf(pid_t pid) {
+  std::vector<Usage::Thread> threads;
+  std::error_code error;
+  for (std::filesystem::directory_iterator task(absl::StrCat("/proc/", pid, "/task"), error), end;
+       !error && task != end; task.increment(error)) {
+    Usage::Thread thread;
+    std::ifstream name(task->path() / "comm");
+    std::ifstream statistics(task->path() / "schedstat");
+    if (std::uint64_t ns = 0; absl::SimpleAtoi(task->path().filename().string(), &thread.id) &&
+                              std::getline(name, thread.name) && statistics >> ns) {
+      thread.cpu_seconds = static_cast<double>(ns) * 1e-9;
+      threads.push_back(std::move(thread));
+    }
+  }
+  return threads;
+}
+
 // Returns the CPU time of all processors since boot, without idle time and I/O wait.
 double MachineSeconds() {
   std::ifstream file("/proc/stat");
@@ -52,6 +72,10 @@ double MachineSeconds() {
 }
 
 }  // namespace
+
+const char* NameOf(MemberRole role) {
+  return role == MemberRole::kLeader ? "leader" : role == MemberRole::kFollower ? "follower" : "";
+}
 
 double Usage::servers_cpu_seconds() const {
   double sum = 0;
@@ -92,6 +116,11 @@ absl::StatusOr<Usage> UsageMeter::End() const {
     if (server.written_bytes && begin_.servers[i].written_bytes) {
       *server.written_bytes -= *begin_.servers[i].written_bytes;
     }
+    const std::vector<Usage::Thread>& before = begin_.servers[i].threads;
+    for (Usage::Thread& thread : server.threads) {
+      const auto same = std::ranges::find(before, thread.id, &Usage::Thread::id);
+      thread.cpu_seconds -= same == before.end() ? 0 : same->cpu_seconds;
+    }
   }
   return usage;
 }
@@ -107,9 +136,11 @@ absl::StatusOr<Usage> UsageMeter::Read() const {
       return absl::NotFoundError(absl::StrCat("process ", server.pid, " is not running"));
     }
     usage.servers.push_back({.name = server.name,
+                             .role = server.role,
                              .cpu_seconds = ReadClock(clock),
                              .resident_bytes = ResidentBytes(server.pid),
-                             .written_bytes = WrittenBytes(server.pid)});
+                             .written_bytes = WrittenBytes(server.pid),
+                             .threads = ThreadsOf(server.pid)});
   }
   return usage;
 }

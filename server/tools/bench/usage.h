@@ -25,18 +25,30 @@ inline Instant Now() {
 
 inline double ToSeconds(Duration duration) { return static_cast<double>(duration.ns) * 1e-9; }
 
+enum class MemberRole : std::uint8_t { kUnknown, kLeader, kFollower };
+// Returns "leader", "follower" or "".
+const char* NameOf(MemberRole role);
+
 struct ServerProcess {
   std::string name;
   pid_t pid = 0;
+  MemberRole role = MemberRole::kUnknown;
 };
 
 struct Usage {
+  struct Thread {
+    pid_t id = 0;
+    std::string name;
+    double cpu_seconds = 0;
+  };
   struct Process {
     std::string name;
+    MemberRole role = MemberRole::kUnknown;
     double cpu_seconds = 0;
     std::uint64_t resident_bytes = 0;  // at the end
     // write_bytes of /proc/PID/io; nullopt if that file is not readable.
     std::optional<std::uint64_t> written_bytes;
+    std::vector<Thread> threads;  // those that are running at the end
   };
   double seconds = 0;
   std::vector<Process> servers;

@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "core/kv/format/canonical_reader.h"
 #include "net/proto/etcd/kv.pb.h"
@@ -21,8 +22,9 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-// Returns the value of a PUT event, else nullopt. Fully parsing events would cost the client more than the server.
-std::optional<std::string_view> ValueOf(std::string_view event) {
+// Returns a PUT event and sets `revision` to its own, else returns nullopt. Fully parsing events would cost the client
+// more than the server.
+std::optional<WatchEvent> ParsePut(std::string_view event, std::uint64_t* revision) {
   kv::CanonicalReader reader(event);
   if (reader.Number(mvccpb::Event::kTypeFieldNumber) != mvccpb::Event::PUT) {
     return std::nullopt;
@@ -31,9 +33,11 @@ std::optional<std::string_view> ValueOf(std::string_view event) {
       reader.Present(mvccpb::Event::kKvFieldNumber).value_or(std::string_view()));
   (void)key_value.Bytes(mvccpb::KeyValue::kKeyFieldNumber);
   (void)key_value.Number(mvccpb::KeyValue::kCreateRevisionFieldNumber);
-  (void)key_value.Number(mvccpb::KeyValue::kModRevisionFieldNumber);
-  (void)key_value.Number(mvccpb::KeyValue::kVersionFieldNumber);
-  return key_value.Bytes(mvccpb::KeyValue::kValueFieldNumber);
+  *revision = key_value.Number(mvccpb::KeyValue::kModRevisionFieldNumber);
+  const bool is_update = key_value.Number(mvccpb::KeyValue::kVersionFieldNumber) > 1;
+  return WatchEvent{
+      .value = key_value.Bytes(mvccpb::KeyValue::kValueFieldNumber),
+      .lacks_previous = is_update && !reader.Present(mvccpb::Event::kPrevKvFieldNumber)};
 }
 
 }  // namespace
@@ -43,6 +47,7 @@ struct Watches::Stream {
   rpc::ClientCall call;
   std::unique_ptr<rpc::ClientConnection> connection;
   std::string error;  // why the stream has closed; empty while it is open
+  absl::flat_hash_map<std::uint64_t, std::uint64_t> revisions;  // of the last put, by watch ID
 };
 
 Watches::Watches(PutHandler on_put)
@@ -81,23 +86,52 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
   for (const std::unique_ptr<Stream>& stream : watches->streams_) {
     stream->connection->Begin("/etcdserverpb.Watch/Watch", &stream->call);
   }
-  LOCKSTEP_RETURN_IF_ERROR(watches->Wait(timeout));
+  LOCKSTEP_RETURN_IF_ERROR(watches->WaitForCreation(timeout));
   return watches;
 }
 
-absl::Status Watches::Wait(Duration timeout) {
+absl::Status Watches::Poll() {
+  for (const std::unique_ptr<Stream>& stream : streams_) {
+    LOCKSTEP_RETURN_IF_ERROR(stream->connection->Flush());
+  }
+  std::array<epoll_event, 1> event;
+  epoll_wait(epoll_, event.data(), 1, 10);  // there may be more to send by then
+  LOCKSTEP_RETURN_IF_ERROR(Receive());
+  return CheckInterrupted();
+}
+
+absl::Status Watches::WaitForCreation(Duration timeout) {
   for (const Instant deadline = Now() + timeout; unconfirmed_ > 0;) {
-    for (const std::unique_ptr<Stream>& stream : streams_) {
-      LOCKSTEP_RETURN_IF_ERROR(stream->connection->Flush());
-    }
-    std::array<epoll_event, 1> event;
-    epoll_wait(epoll_, event.data(), 1, 10);  // there may be more to send by then
-    LOCKSTEP_RETURN_IF_ERROR(Receive());
-    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    LOCKSTEP_RETURN_IF_ERROR(Poll());
     if (Now() >= deadline) {
       return absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
                                                  unconfirmed_,
                                                  " watches were not created in time"));
+    }
+  }
+  return absl::OkStatus();
+}
+
+std::uint64_t Watches::SlowestRevision() const {
+  std::uint64_t slowest = UINT64_MAX;
+  for (const std::unique_ptr<Stream>& stream : streams_) {
+    for (const auto& [id, revision] : stream->revisions) {
+      slowest = std::min(slowest, revision);
+    }
+  }
+  return slowest;
+}
+
+absl::Status Watches::WaitForRevision(std::uint64_t revision, Duration timeout) {
+  for (Instant last_put = Now(); SlowestRevision() < revision;) {
+    const std::uint64_t before = puts_;
+    LOCKSTEP_RETURN_IF_ERROR(Poll());
+    if (puts_ != before) {
+      last_put = Now();
+    } else if (Now() - last_put > timeout) {
+      return absl::UnavailableError(absl::StrCat("a watch has not reached revision ", revision,
+                                                 ", and received nothing in ", ToSeconds(timeout),
+                                                 " s"));
     }
   }
   return absl::OkStatus();
@@ -121,18 +155,26 @@ absl::Status Watches::Receive() {
 void Watches::OnResponse(Stream& stream, std::string_view message) {
   kv::CanonicalReader reader(message);
   (void)reader.Present(pb::WatchResponse::kHeaderFieldNumber);
-  (void)reader.Number(pb::WatchResponse::kWatchIdFieldNumber);
+  const std::uint64_t id = reader.Number(pb::WatchResponse::kWatchIdFieldNumber);
   const bool is_created = reader.Number(pb::WatchResponse::kCreatedFieldNumber) != 0;
   const bool is_canceled = reader.Number(pb::WatchResponse::kCanceledFieldNumber) != 0;
   const bool is_compacted = reader.Number(pb::WatchResponse::kCompactRevisionFieldNumber) != 0;
   std::string_view reason = reader.Bytes(pb::WatchResponse::kCancelReasonFieldNumber);
   reason = is_compacted ? "it fell behind the compaction" : reason;
   (void)reader.Number(pb::WatchResponse::kFragmentFieldNumber);
-  unconfirmed_ -= is_created && !is_canceled ? 1 : 0;
+  if (is_created && !is_canceled) {
+    --unconfirmed_;
+    stream.revisions.try_emplace(id, 0);
+  }
+  std::uint64_t revision = 0;
   while (const auto event = reader.Present(pb::WatchResponse::kEventsFieldNumber)) {
-    if (const auto value = ValueOf(*event)) {
-      on_put_(*value);
+    if (const auto put = ParsePut(*event, &revision)) {
+      ++puts_;
+      on_put_(*put);
     }
+  }
+  if (revision != 0) {
+    stream.revisions[id] = revision;
   }
   if (is_canceled || !reader.Done()) {
     stream.error = is_canceled ? absl::StrCat("a watch was canceled: ", std::string(reason))

@@ -5,11 +5,13 @@
 #include <cmath>
 #include <cstdint>
 #include <cstring>
+#include <numeric>
 #include <optional>
 #include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/tools/bench/node_lease.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -27,9 +29,19 @@ constexpr char kHexDigits[] = "0123456789abcdef";
 constexpr std::uint64_t kFirstLease = std::uint64_t{0x62656e6368} << 20;
 
 constexpr std::size_t kNodeLeaseBytes = 500;
+constexpr std::uint64_t kApiServers = 3;
+
+// Returns a step that visits all `keys` in a cycle. The golden ratio keeps recently visited keys far apart.
+std::uint64_t StrideFor(std::uint64_t keys) {
+  auto stride = static_cast<std::uint64_t>(static_cast<double>(keys) * 0.6180339887);
+  while (std::gcd(stride, keys) != 1) {
+    ++stride;
+  }
+  return stride;
+}
 
 // Sets `key` to `prefix` and `number` in hexadecimal, zero-padded to `size` bytes.
-void SetKey(char prefix, std::uint64_t number, std::size_t size, std::string* key) {
+void SetHexKey(char prefix, std::uint64_t number, std::size_t size, std::string* key) {
   key->assign(size, '0');
   key->front() = prefix;
   for (std::size_t i = size; number != 0 && i > 1; number >>= 4) {
@@ -79,12 +91,29 @@ void GeneratePod(std::size_t size, Random& random, std::string* value) {
 
 }  // namespace
 
-Mix Mix::Kubernetes() {
-  return {.parts = {{Operation::kTxn, 79},
-                    {Operation::kCompareAndSet, 15},
-                    {Operation::kGet, 5},
-                    {Operation::kList, 1}},
-          .is_kubernetes = true};
+std::string KeySpace::Key(std::uint64_t number) const {
+  std::string key;
+  SetKey(number, &key);
+  return key;
+}
+
+void KeySpace::SetKey(std::uint64_t number, std::string* key) const {
+  return objects == Objects::kNodeLeases ? SetNodeLeaseKey(number, key)
+                                         : SetHexKey('k', number, key_size, key);
+}
+
+Mix Mix::Of(Preset preset) {
+  Mix mix{.preset = preset};
+  if (preset == Preset::kKubernetes) {
+    mix.parts = {{Operation::kTxn, 79},
+                 {Operation::kCompareAndSet, 15},
+                 {Operation::kGet, 5},
+                 {Operation::kList, 1}};
+  } else if (preset == Preset::kHeartbeats) {
+    mix.parts = {{Operation::kTxn, 100}};
+  }
+  mix.watchers = mix.has_api_servers() ? kApiServers : 0;
+  return mix;
 }
 
 bool Mix::Has(Operation operation) const {
@@ -98,8 +127,10 @@ bool Mix::Writes() const {
 }
 
 std::string Mix::ToString() const {
-  if (is_kubernetes) {
-    return "kubernetes";
+  if (preset != Preset::kNone) {
+    const bool has_own_watchers = watchers != Of(preset).watchers;
+    return absl::StrCat(kPresetNames.at(static_cast<std::size_t>(preset)),
+                        has_own_watchers ? absl::StrCat("-", watchers) : "");
   }
   std::string text;
   for (const Part& part : parts) {
@@ -114,12 +145,6 @@ std::string Mix::ToString() const {
     }
   }
   return text;
-}
-
-std::string KeyOf(std::uint64_t number, std::size_t size) {
-  std::string key;
-  SetKey('k', number, size, &key);
-  return key;
 }
 
 Zipf::Zipf(std::uint64_t count)
@@ -141,12 +166,19 @@ std::uint64_t Zipf::Sample(Random& random) const {
 }
 
 Workload::Workload(const KeySpace& space, Mix mix, std::uint64_t seed, std::uint64_t leases)
-    : space_(space), mix_(std::move(mix)), leases_(leases), random_(seed), zipf_(space.keys) {}
+    : space_(space),
+      mix_(std::move(mix)),
+      leases_(leases),
+      random_(seed),
+      zipf_(space.keys),
+      stride_(StrideFor(space.keys)) {}
 
 std::uint64_t Workload::NextKey() {
   switch (space_.distribution) {
     case Distribution::kSequential:
       return next_++ % space_.keys;
+    case Distribution::kRoundRobin:
+      return next_ = (next_ + stride_) % space_.keys;
     case Distribution::kZipf:
       // Ranks are hashed, so that hot keys are not adjacent.
       return Random(zipf_.Sample(random_)).Below(space_.keys);
@@ -174,29 +206,30 @@ void Workload::Next(std::uint64_t keys, Request* request) {
     case Operation::kRange:
       request->keys = mix_.range_keys;
       request->key_number = NextKey() % (space_.keys - mix_.range_keys + 1);
-      SetKey('k', request->key_number, space_.key_size, &request->key);
-      SetKey('k', request->key_number + mix_.range_keys, space_.key_size, &request->range_end);
+      space_.SetKey(request->key_number, &request->key);
+      space_.SetKey(request->key_number + mix_.range_keys, &request->range_end);
       return;
     case Operation::kList:
       return NextPage(request);
     case Operation::kCompareAndSet:  // the caller sets the key
-      if (mix_.is_kubernetes) {
+      if (mix_.preset == Preset::kKubernetes) {
         request->extra_puts.clear();
         return GeneratePod(kNodeLeaseBytes, random_, &request->value);
       }
       break;
     default:
       request->key_number = NextKey();
-      SetKey('k', request->key_number, space_.key_size, &request->key);
+      space_.SetKey(request->key_number, &request->key);
   }
   if (IsRead(request->operation)) {
     return;
   }
-  GenerateValue(&request->value);
+  GenerateValue(request->key_number, &request->value);
   request->extra_puts.resize(request->operation == Operation::kPut ? keys - 1 : 0);
   for (auto& [key, value] : request->extra_puts) {
-    SetKey('k', NextKey(), space_.key_size, &key);
-    GenerateValue(&value);
+    const std::uint64_t number = NextKey();
+    space_.SetKey(number, &key);
+    GenerateValue(number, &value);
   }
 }
 
@@ -208,8 +241,8 @@ void Workload::NextPage(Request* request) {
   }
   request->revision = list_revision_;
   request->keys = std::min(kPageKeys, space_.keys - list_key_);
-  SetKey('k', list_key_, space_.key_size, &request->key);
-  SetKey('k', space_.keys, space_.key_size, &request->range_end);
+  space_.SetKey(list_key_, &request->key);
+  space_.SetKey(space_.keys, &request->range_end);
   list_key_ = (list_key_ + request->keys) % space_.keys;
 }
 
@@ -220,10 +253,13 @@ bool Workload::NextCompaction(Request* request) {
   return request->revision > std::exchange(compacted_, request->revision);
 }
 
-void Workload::GenerateValue(std::string* value) {
+void Workload::GenerateValue(std::uint64_t key_number, std::string* value) {
+  if (space_.objects == Objects::kNodeLeases) {
+    return GenerateNodeLease(key_number, random_, value);
+  }
   const std::size_t spread = space_.largest_value() - space_.value_size;
   const std::size_t size = space_.value_size + (spread == 0 ? 0 : random_.Below(spread + 1));
-  if (space_.has_pods) {
+  if (space_.objects == Objects::kPods) {
     return GeneratePod(size, random_, value);
   }
   value->resize(size + sizeof(std::uint64_t));  // copies of a constant size are faster
@@ -235,7 +271,7 @@ void Workload::GenerateValue(std::string* value) {
 }
 
 void Workload::SetPrivateKey(std::uint64_t owner, Request* request) const {
-  SetKey('c', owner, space_.key_size, &request->key);
+  SetHexKey('c', owner, space_.key_size, &request->key);
 }
 
 void Client::Next(std::uint64_t keys, Request* request) {

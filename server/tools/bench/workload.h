@@ -4,6 +4,7 @@
 #define LOCKSTEP_SERVER_TOOLS_BENCH_WORKLOAD_H_
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -17,6 +18,13 @@ enum class Distribution : std::uint8_t {
   kUniform,
   kZipf,        // the key of rank k has the weight 1 / k^0.99, as in YCSB
   kSequential,  // in order, wrapping around
+  kRoundRobin,  // each key in turn, in an order unrelated to that of the keys
+};
+
+enum class Objects : std::uint8_t {
+  kRandom,
+  kPods,        // values resemble Kubernetes pods
+  kNodeLeases,  // keys and values are those of node_lease.h, and have its sizes
 };
 
 struct KeySpace {
@@ -25,13 +33,24 @@ struct KeySpace {
   std::size_t value_size = 256;
   Distribution distribution = Distribution::kUniform;
   std::size_t value_size_max = 0;  // if more than value_size, sizes are uniform between the two
-  bool has_pods = false;           // values resemble Kubernetes pods, not random bytes
+  Objects objects = Objects::kRandom;
 
   std::size_t largest_value() const { return std::max(value_size, value_size_max); }
+  // Returns or sets the key with this number. Keys sort by their numbers.
+  std::string Key(std::uint64_t number) const;
+  void SetKey(std::uint64_t number, std::string* key) const;
 };
 inline constexpr std::size_t kKeySizeMin = 12;  // for up to 16^11 keys
 // Neither store accepts more puts in one transaction.
 inline constexpr std::uint64_t kKeysPerPutMax = 128;
+
+// The workloads that are more than a mix of operations.
+enum class Preset : std::uint8_t {
+  kNone,
+  kKubernetes,  // kCompareAndSet puts node leases
+  kHeartbeats,
+};
+inline constexpr std::array<const char*, 3> kPresetNames = {"", "kubernetes", "heartbeats"};
 
 // Operations with percentages that add up to 100.
 struct Mix {
@@ -41,11 +60,15 @@ struct Mix {
   };
   std::vector<Part> parts;
   std::uint64_t range_keys = 0;  // keys per kRange
-  std::uint64_t watchers = 0;    // watchers per kWatch
-  // Set by Kubernetes(): kCompareAndSet puts node leases, and API servers watch all keys.
-  bool is_kubernetes = false;
+  std::uint64_t watchers = 0;    // each watches all keys
+  Preset preset = Preset::kNone;
 
-  static Mix Kubernetes();
+  static Mix Of(Preset preset);
+
+  // Whether the watchers are those of Kubernetes' API servers, which also receive previous values.
+  bool has_api_servers() const {
+    return preset == Preset::kKubernetes || preset == Preset::kHeartbeats;
+  }
 
   bool Has(Operation operation) const;
   bool Writes() const;
@@ -54,9 +77,6 @@ struct Mix {
 
 // Keys in a page of kList.
 inline constexpr std::uint64_t kPageKeys = 100;
-
-// Returns the key with this number, `size` bytes long. Keys sort by their numbers.
-std::string KeyOf(std::uint64_t number, std::size_t size);
 
 // Samples ranks from 1 to `count` without a table, by rejection-inversion (Hörmann and Derflinger 1996).
 class Zipf {
@@ -82,6 +102,9 @@ class Workload {
   // As above, but a kPut writes `keys` keys, at most kKeysPerPutMax.
   void Next(std::uint64_t keys, Request* request);
 
+  // Continues Distribution::kRoundRobin after this key.
+  void ResumeAfter(std::uint64_t key_number) { next_ = key_number; }
+
   // Records a revision that the store has reached.
   void SawRevision(std::uint64_t revision) { revision_ = std::max(revision_, revision); }
   // Generates a kCompact up to the revision at the previous call, like Kubernetes. False if it would remove nothing.
@@ -93,13 +116,14 @@ class Workload {
  private:
   std::uint64_t NextKey();
   void NextPage(Request* request);
-  void GenerateValue(std::string* value);
+  void GenerateValue(std::uint64_t key_number, std::string* value);
 
   const KeySpace space_;
   const Mix mix_;
   const std::uint64_t leases_;
   Random random_;
   const Zipf zipf_;
+  const std::uint64_t stride_;  // of kRoundRobin
   std::uint64_t next_ = 0;
   std::uint64_t next_lease_ = 0;
   std::uint64_t revision_ = 0;       // the highest seen

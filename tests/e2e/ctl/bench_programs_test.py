@@ -80,8 +80,10 @@ def test_run_reports_a_killed_member(bench, member, programs):
     ('--api etcd --nodes 1 --watch-memory --lease-memory --timeout 1m',
      ["through etcd's API", 'watch-memory', 'lease-memory']),
     ('--api etcd --to follower --op put --concurrency 1', ['at a follower']),
+    ('--api etcd --to all --op heartbeats --concurrency 16',
+     ['at all members', 'lockstep leader: ', 'other follower: ']),
     ('--tls --nodes 1 --op put --concurrency 8', ['1 node each', 'over TLS']),
-], ids=['memory', 'follower', 'tls'])
+], ids=['memory', 'follower', 'all', 'tls'])
 def test_compare(bench, compare, flags, expected):
     output = bench(*compare, '--rounds=1', *flags.split()).stdout
     for text in expected:

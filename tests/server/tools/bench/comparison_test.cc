@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <nlohmann/json.hpp>
 #include <string>
 
 namespace lockstep::server::bench {
@@ -57,6 +58,27 @@ TEST(ComparisonTest, TextAndJsonHaveTheFigures) {
   EXPECT_NE(json.find(R"({"compared":"get","concurrency":64,"rounds":3,)"), std::string::npos)
       << json;
   EXPECT_NE(json.find(R"("bytes":{"median":300.0,)"), std::string::npos) << json;
+}
+
+TEST(ComparisonTest, ReportsThreadsByRoleAndKind) {
+  Measurement measurement = Measured("a", 64, 1'000'000, 2);
+  measurement.result.usage.servers = {
+      {.name = "1", .role = MemberRole::kFollower, .threads = {{1, "core", 2}}},
+      {.name = "2",
+       .role = MemberRole::kLeader,
+       .threads = {{2, "core", 5}, {3, "clients-1", 3}, {4, "clients-12", 4}, {5, "pages", 0}}},
+      {.name = "3", .role = MemberRole::kFollower, .threads = {{6, "core", 4}}}};
+  const std::string leader = "clients 7.0 (2 threads, busiest 4.0), core 5.0\n";
+  EXPECT_NE(TableRows(measurement).find("threads of leader 2, us: " + leader), std::string::npos);
+
+  Comparison comparison{.names = {"a", "b"}, .versions = {}};
+  comparison.loads.push_back({{{measurement, measurement}, {measurement, measurement}}});
+  const std::string text = ToText(comparison);
+  EXPECT_NE(text.find("a leader: " + leader), std::string::npos) << text;
+  EXPECT_NE(text.find("b follower: core 3.0\n"), std::string::npos) << text;
+  const Json json = Json::parse(ToJson(comparison))["stores"][0]["leader_threads"]["clients"];
+  EXPECT_EQ(json["count"], 2);
+  EXPECT_NEAR(json["busiest_cpu_us_per_op"].get<double>(), 4, 1e-9);
 }
 
 TEST(ComparisonTest, HtmlIsEscapedAndSelfContained) {

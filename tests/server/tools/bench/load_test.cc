@@ -201,7 +201,7 @@ TEST(LoadTest, RangeFailsIfAKeyIsMissing) {
   Store store;
   FakeServer server(std::ref(store));
   for (std::uint64_t i = 0; i < 10; ++i) {
-    store.values[KeyOf(i, 20)] = "x";
+    store.values[KeySpace().Key(i)] = "x";
   }
   LoadOptions options = SmallLoad(Operation::kRange, 300);
   options.mix.range_keys = 7;
@@ -209,7 +209,7 @@ TEST(LoadTest, RangeFailsIfAKeyIsMissing) {
   ASSERT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(got->errors, kNoErrors);
   EXPECT_EQ(got->operations, 300u);
-  store.values.erase(KeyOf(5, 20));  // each range of seven has it
+  store.values.erase(KeySpace().Key(5));  // each range of seven has it
   got = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
   ASSERT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(got->operations, 0u);
@@ -219,8 +219,8 @@ TEST(LoadTest, TransactionsStartFromListedRevisions) {
   Store store;
   FakeServer server(std::ref(store));
   for (std::uint64_t i = 0; i < 10; ++i) {
-    store.values[KeyOf(i, 20)] = "x";
-    store.revisions[KeyOf(i, 20)] = static_cast<std::int64_t>(100 + i);
+    store.values[KeySpace().Key(i)] = "x";
+    store.revisions[KeySpace().Key(i)] = static_cast<std::int64_t>(100 + i);
   }
   LoadOptions options = SmallLoad(Operation::kTxn, 300);
   options.concurrency = 1;  // avoids conflicts
@@ -228,9 +228,27 @@ TEST(LoadTest, TransactionsStartFromListedRevisions) {
   ASSERT_TRUE(done.ok()) << done.status();
   EXPECT_EQ(done->errors, kNoErrors);
   EXPECT_EQ(store.conflicts, 0);
-  store.values.erase(KeyOf(3, 20));
+  store.values.erase(KeySpace().Key(3));
   EXPECT_EQ(RunLoad(*MakeEtcdApi(), {server.address()}, options, {}).status().code(),
             absl::StatusCode::kNotFound);
+}
+
+TEST(LoadTest, HeartbeatsContinueWithTheKeysThatTheLastLoadMissed) {
+  Store store;
+  FakeServer server(std::ref(store));
+  LoadOptions options = SmallLoad(Operation::kTxn, 5);
+  options.space.distribution = Distribution::kRoundRobin;
+  options.space.objects = Objects::kNodeLeases;
+  for (std::uint64_t i = 0; i < 10; ++i) {
+    store.values[options.space.Key(i)] = "x";
+  }
+  for (int load = 0; load < 2; ++load) {
+    ASSERT_TRUE(RunLoad(*MakeEtcdApi(), {server.address()}, options, {}).ok());
+  }
+  EXPECT_EQ(store.conflicts, 0);
+  for (const auto& [key, value] : store.values) {
+    EXPECT_NE(value, "x") << key;
+  }
 }
 
 TEST(LoadTest, LeasesAreRevokedAndKeptAlive) {

@@ -143,8 +143,20 @@ TEST(BenchOptionsTest, KubernetesHasDefaultsOfItsOwn) {
   EXPECT_EQ(load.space.largest_value(), 20'000u);
   EXPECT_GE(load.warmup, load.compact_every * 2 + Seconds(30));
   EXPECT_EQ(load.compact_every, Seconds(5));
-  EXPECT_FALSE(load.space.has_pods);
+  EXPECT_EQ(load.space.objects, Objects::kRandom);
   EXPECT_EQ(load.duration, Seconds(4));
+}
+
+TEST(BenchOptionsTest, HeartbeatsHaveAMillionKeysAndThreeWatchers) {
+  const Series series = Parsed<RunCommand>({"run", "--api", "etcd", "--op", "heartbeats"}).series;
+  EXPECT_EQ(series.load.space.keys, 1'000'000u);
+  EXPECT_EQ(series.load.compact_every, Seconds(300));
+  EXPECT_EQ(series.mixes.at(0).watchers, 3u);
+  const Series varied =
+      Parsed<RunCommand>({"run", "--api", "etcd", "--op", "heartbeats", "--watchers", "0,3"})
+          .series;
+  EXPECT_EQ(varied.mixes.at(0).ToString(), "heartbeats-0");
+  EXPECT_EQ(varied.mixes.at(1).ToString(), "heartbeats");
 }
 
 TEST(BenchOptionsTest, ErrorsNameTheInvalidArgument) {
@@ -193,7 +205,12 @@ TEST(BenchOptionsTest, ErrorsNameTheInvalidArgument) {
       {{"run", "--api", "etcd", "--sessions"}, "etcd has no sessions"},
       {{"run", "--to", "all"}, "only Lockstep's leader accepts writes"},
       {{"compare", "--to", "follower"}, "only Lockstep's leader accepts writes"},
-      {{"compare", "--to", "all"}, "neither leader nor follower"},
+      {{"compare", "--to", "all"}, "only Lockstep's leader accepts writes"},
+      {{"compare", "--to", "any"}, "not one of leader, follower, all"},
+      {{"run", "--op", "heartbeats"}, "heartbeats requires --api etcd"},
+      {{"run", "--api", "etcd", "--op", "heartbeats", "--value-size", "9"},
+       "--value-size does not apply"},
+      {{"run", "--api", "etcd", "--op", "watch", "--watchers", "0"}, "--watchers: '0'"},
       {{"compare", "--to", "follower", "--nodes", "1"}, "at least two --nodes"},
       {{"run", "--pids", "x"}, "--pids: 'x'"},
   };

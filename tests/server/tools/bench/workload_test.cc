@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cmath>
 #include <set>
 #include <string>
@@ -27,6 +28,47 @@ TEST(WorkloadTest, SequentialCoversAllKeys) {
   }
   EXPECT_EQ(keys.size(), 300u);
   EXPECT_EQ(values.size(), 600u) << "a value must change with each put";
+}
+
+TEST(WorkloadTest, RoundRobinVisitsEachKeyOnceAndNoNeighborsInSuccession) {
+  for (const std::uint64_t keys : {100, 1000, 1024, 2310}) {
+    Workload workload({.keys = keys, .distribution = Distribution::kRoundRobin}, kPuts, 1);
+    std::set<std::uint64_t> visited;
+    Request request;
+    for (std::uint64_t i = 0; i < keys; ++i) {
+      const std::uint64_t last = request.key_number;
+      workload.Next(&request);
+      visited.insert(request.key_number);
+      ASSERT_GT(std::max(last, request.key_number) - std::min(last, request.key_number), keys / 4);
+    }
+    EXPECT_EQ(visited.size(), keys);
+  }
+}
+
+TEST(WorkloadTest, NodeLeaseKeysSortByNumber) {
+  const KeySpace space{.objects = Objects::kNodeLeases};
+  EXPECT_EQ(space.Key(1'000'000),
+            "/loadtest/leases/kube-node-lease/ip-010-015-066-064.us-west-2.compute.internal");
+  for (std::uint64_t number = 1; number <= 100'000'000; number *= 2) {
+    EXPECT_LT(space.Key(number - 1), space.Key(number));
+  }
+}
+
+TEST(WorkloadTest, HeartbeatChangesOnlyTheTimestampsOfALease) {
+  Workload workload({.keys = 1, .objects = Objects::kNodeLeases}, Mix::Of(Preset::kHeartbeats), 1);
+  Request first;
+  Request second;
+  workload.Next(&first);
+  workload.Next(&second);
+  EXPECT_EQ(first.operation, Operation::kTxn);
+  EXPECT_NE(first.value.find(first.key.substr(first.key.rfind('/') + 1)), std::string::npos);
+  ASSERT_EQ(first.value.size(), second.value.size());
+  int changed = 0;
+  for (std::size_t i = 0; i < first.value.size(); ++i) {
+    changed += first.value[i] != second.value[i] ? 1 : 0;
+  }
+  EXPECT_GT(changed, 0);
+  EXPECT_LE(changed, 14);
 }
 
 TEST(WorkloadTest, DistributionsUseOnlyFilledKeys) {

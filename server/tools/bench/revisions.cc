@@ -1,0 +1,50 @@
+#include "server/tools/bench/revisions.h"
+
+#include <algorithm>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/shell/os/interrupt.h"
+#include "server/shell/rpc/client_connection.h"
+#include "storage/status.h"
+
+namespace lockstep::server::bench {
+
+absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
+                                                         const KeySpace& space, Duration timeout,
+                                                         const rpc::TlsClient* tls) {
+  constexpr std::int64_t kPage = 10'000;
+  std::vector<std::uint64_t> revisions;
+  revisions.reserve(space.keys);
+  etcdserverpb::RangeRequest request;
+  request.set_limit(kPage);
+  request.set_keys_only(true);
+  while (revisions.size() < space.keys) {
+    // A range that ends with the page spares the store counting all other keys.
+    const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);
+    request.set_key(space.Key(revisions.size()));
+    request.set_range_end(space.Key(end));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    etcdserverpb::RangeResponse page;
+    if (!page.ParseFromString(response)) {
+      return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
+    }
+    for (const mvccpb::KeyValue& found : page.kvs()) {
+      if (found.key() != space.Key(revisions.size())) {
+        break;
+      }
+      revisions.push_back(static_cast<std::uint64_t>(found.mod_revision()));
+    }
+    if (revisions.size() != end) {
+      return absl::NotFoundError(absl::StrCat(address.ToString(), ": there is no key ",
+                                              space.Key(revisions.size()), ": use --fill"));
+    }
+  }
+  return revisions;
+}
+
+}  // namespace lockstep::server::bench
