@@ -41,8 +41,8 @@ if with_grpc
       'node/activity_table_test.cc', 'node/address_matcher_test.cc', 'node/usage_test.cc'],
     'recover' : ['node/recover_test.cc'],
     'etcd files' : ['node/bolt_test.cc', 'node/restore_test.cc'],
-    'bench' : ['tools/bench/comparison_test.cc', 'tools/bench/histogram_test.cc', 'tools/bench/load_test.cc',
-      'tools/bench/options_test.cc', 'tools/bench/workload_test.cc'],
+    'bench' : ['tools/bench/comparison_test.cc', 'tools/bench/etcd_benchmark_test.cc', 'tools/bench/histogram_test.cc',
+      'tools/bench/load_test.cc', 'tools/bench/options_test.cc', 'tools/bench/workload_test.cc'],
   }
   server_test_src = files('../support/http.cc', '../support/process.cc', 'tools/bench/fake_server.cc')
   foreach name, sources : server_tests

@@ -34,14 +34,16 @@ enum class Operation : std::uint8_t {
   kKeepAlive,        // renews a lease
   kList,             // reads the next page of all keys, at the revision of the first
   kCompact,          // compacts the MVCC history
-  kGrant,            // grants a lease of one hour, to prepare kKeepAlive
+  kGrant,            // grants a lease, to prepare kKeepAlive
+  kRevoke,           // revokes a lease of kGrant
 };
-inline constexpr std::size_t kOperations = 14;
-// The names on the command line. --op does not accept the last two.
+inline constexpr std::size_t kOperations = 15;
+// The names on the command line. --op does not accept the last three.
 inline constexpr std::array<const char*, kOperations> kOperationNames = {
-    "put", "get",   "get-lease", "get-serializable", "get-bounded", "cas",     "range",
-    "txn", "watch", "lease",     "keep-alive",       "list",        "compact", "grant"};
-inline constexpr std::size_t kSelectableOperations = kOperations - 2;
+    "put",   "get",   "get-lease", "get-serializable", "get-bounded", "cas",     "range",
+    "txn",   "watch", "lease",     "keep-alive",       "list",        "compact", "grant",
+    "revoke"};
+inline constexpr std::size_t kSelectableOperations = kOperations - 3;
 
 constexpr const char* NameOf(Operation operation) {
   return kOperationNames.at(static_cast<std::size_t>(operation));
@@ -78,6 +80,8 @@ struct Request {
   std::vector<std::pair<std::string, std::string>> extra_puts;
   std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: expected; 0: the key is absent
   std::uint64_t lease = 0;         // kLease: the lease to revoke; 0 grants one
+  Duration ttl;                    // kGrant
+  bool physical = false;  // kCompact: asks for a response only after the history is removed
   SessionFields session;
 };
 

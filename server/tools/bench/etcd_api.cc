@@ -8,9 +8,13 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-// These TTLs bound how long leases outlive a benchmark.
+// Bounds how long the leases of kLease outlive a benchmark.
 constexpr std::int64_t kShortLeaseSeconds = 60;
-constexpr std::int64_t kLongLeaseSeconds = 3600;
+
+bool Revokes(const Request& request) {
+  return request.operation == Operation::kRevoke ||
+         (request.operation == Operation::kLease && request.lease != 0);
+}
 
 // Counts the keys of a RangeResponse; nullopt if it is malformed. Fully parsing thousands of keys would cost the client
 // more than the server.
@@ -66,11 +70,13 @@ class EtcdApi : public Api {
         return "/etcdserverpb.KV/Txn";
       case Operation::kLease:
       case Operation::kGrant:
+      case Operation::kRevoke:
       case Operation::kKeepAlive:
         return EncodeLease(request, call);
       case Operation::kCompact: {
         pb::CompactionRequest compaction;
         compaction.set_revision(static_cast<std::int64_t>(request.revision));
+        compaction.set_physical(request.physical);
         call->SetRequest(compaction);
         return "/etcdserverpb.KV/Compact";
       }
@@ -107,6 +113,7 @@ class EtcdApi : public Api {
         return DecodeTransaction(message);
       case Operation::kLease:
       case Operation::kGrant:
+      case Operation::kRevoke:
       case Operation::kKeepAlive:
         return DecodeLease(request, message);
       case Operation::kCompact:
@@ -196,7 +203,7 @@ class EtcdApi : public Api {
       call->SetRequest(renewal);
       return "/etcdserverpb.Lease/LeaseKeepAlive";
     }
-    if (request.operation == Operation::kLease && lease != 0) {
+    if (Revokes(request)) {
       pb::LeaseRevokeRequest revoke;
       revoke.set_id(lease);
       call->SetRequest(revoke);
@@ -204,7 +211,8 @@ class EtcdApi : public Api {
     }
     pb::LeaseGrantRequest grant;
     grant.set_id(lease);
-    grant.set_ttl(request.operation == Operation::kGrant ? kLongLeaseSeconds : kShortLeaseSeconds);
+    grant.set_ttl(request.operation == Operation::kGrant ? request.ttl.ns / Seconds(1).ns
+                                                         : kShortLeaseSeconds);
     call->SetRequest(grant);
     return "/etcdserverpb.Lease/LeaseGrant";
   }
@@ -217,7 +225,7 @@ class EtcdApi : public Api {
                  ? std::optional(Response{.lease = renewed.ttl() > 0 ? request.lease : 0})
                  : std::nullopt;
     }
-    if (request.operation == Operation::kLease && request.lease != 0) {
+    if (Revokes(request)) {
       pb::LeaseRevokeResponse revoked;
       return revoked.ParseFromString(bytes) ? std::optional(Response()) : std::nullopt;
     }

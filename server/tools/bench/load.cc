@@ -30,6 +30,8 @@ namespace {
 constexpr Duration kTickInterval = Milliseconds(100);
 // Limits the distinct error texts, which may contain a different detail each time.
 constexpr std::size_t kReasonsMax = 20;
+// etcd removes 1,000 revisions at a time, and pauses in between.
+constexpr Duration kPhysicalCompactionTimeout = Seconds(600);
 
 struct Channel;
 
@@ -93,9 +95,11 @@ class Load {
   bool done_sending() const {
     return stopped_ || (options_.requests != 0 && begun_ == options_.requests);
   }
-  // Whether the duration has passed. It is extended until the first response.
+  // Whether the duration has passed. It is extended until the first response, and that of a physical compaction.
   bool time_is_up() const {
-    return now_ >= until_ && (result_.operations > 0 || !result_.errors.empty() || in_flight_ == 0);
+    return now_ >= until_ &&
+           (result_.operations > 0 || !result_.errors.empty() || in_flight_ == 0) &&
+           !(compaction_->in_flight && compaction_->request.physical);
   }
 
   // Returns the revision of the last kTxn; 0 if none has succeeded.
@@ -160,6 +164,11 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
       workload_.ResumeAfter(static_cast<std::uint64_t>(newest - revisions_.begin()));
     }
   }
+  Request compaction{.operation = Operation::kCompact, .physical = options_.compacts_history};
+  if (options_.compacts_history) {
+    LOCKSTEP_ASSIGN_OR_RETURN(compaction.revision,
+                              CurrentRevision(addresses.front(), options_.timeout, api_.tls()));
+  }
   for (int i = 0; i < options_.connections; ++i) {
     auto channel = std::make_unique<Channel>();
     channel->address = addresses[static_cast<std::size_t>(i) % addresses.size()];
@@ -177,6 +186,8 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
     epoll_ctl(epoll_, EPOLL_CTL_ADD, channel->connection->fd(), &event);
     channels_.push_back(std::move(channel));
   }
+  compaction_.emplace(0, channels_.front().get(), Client(0, &workload_, &revisions_));
+  compaction_->request = std::move(compaction);
   epoll_event event{.events = EPOLLIN, .data = {.ptr = nullptr}};
   epoll_ctl(epoll_, EPOLL_CTL_ADD, timer_, &event);
   return options_.mix.watchers > 0 ? Watch(addresses) : absl::OkStatus();
@@ -340,7 +351,12 @@ absl::Status Load::StartMeasuring() {
   measuring_ = true;
   from_ = Now();
   until_ = from_ + options_.duration;
-  return meter_.Begin();
+  LOCKSTEP_RETURN_IF_ERROR(meter_.Begin());
+  if (!options_.compacts_history) {
+    return absl::OkStatus();
+  }
+  Send(&*compaction_);
+  return Flush(compaction_->channel);
 }
 
 absl::Status Load::Stop() {
@@ -354,9 +370,12 @@ absl::Status Load::Stop() {
 }
 
 void Load::CancelIfTimedOut(Slot* slot) {
-  if (slot->in_flight && now_ - slot->sent > options_.timeout) {
-    slot->channel->connection->Cancel(
-        slot, absl::StrCat("no response in ", ToSeconds(options_.timeout), " s"));
+  const Duration timeout = slot->request.physical
+                               ? std::max(options_.timeout, kPhysicalCompactionTimeout)
+                               : options_.timeout;
+  if (slot->in_flight && now_ - slot->sent > timeout) {
+    slot->channel->connection->Cancel(slot,
+                                      absl::StrCat("no response in ", ToSeconds(timeout), " s"));
     slot->sent = now_;
   }
 }
@@ -406,7 +425,8 @@ absl::Status Load::Flush(Channel* channel) {
 
 absl::Status Load::WaitAndReceive() {
   std::array<epoll_event, 64> events;
-  const std::int64_t wait = std::min(next_tick_, stopped_ ? next_tick_ : until_).ns - now_.ns;
+  const std::int64_t wait =
+      std::min(next_tick_, stopped_ || until_ < now_ ? next_tick_ : until_).ns - now_.ns;
   const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()),
                                static_cast<int>(std::max<std::int64_t>(0, wait) / 1'000'000) + 1);
   for (int i = 0; i < count; ++i) {
@@ -442,11 +462,11 @@ absl::StatusOr<LoadResult> Load::Run() {
   }
   next_due_ = now_;
   next_compaction_ = now_ + options_.compact_every;
-  compaction_.emplace(0, channels_.front().get(), Client(0, &workload_, &revisions_));
   for (int i = 0; i < options_.concurrency; ++i) {
     const auto number = static_cast<std::uint64_t>(i);
     Slot& slot = slots_.emplace_back(number, channels_[number % channels_.size()].get(),
                                      Client(number, &workload_, &revisions_));
+    slot.request.ttl = options_.lease_ttl;
     if (open_loop()) {
       idle_.push_back(&slot);
     } else if (!done_sending()) {
@@ -481,6 +501,25 @@ absl::StatusOr<LoadResult> Load::Run() {
   return std::move(result_);
 }
 
+absl::StatusOr<LoadResult> ConnectAndRun(Api& api, const std::vector<Address>& addresses,
+                                         const LoadOptions& options,
+                                         const std::vector<ServerProcess>& servers) {
+  Load load(api, options, servers);
+  LOCKSTEP_RETURN_IF_ERROR(load.Connect(addresses));
+  return load.Run();
+}
+
+// Returns the options that apply `operation` to `count` leases.
+LoadOptions ForLeases(Operation operation, std::uint64_t count, const LoadOptions& load) {
+  return {.mix = Mix{{{operation, 100}}},
+          .concurrency = 256,
+          .connections = load.connections,
+          .requests = count,
+          .leases = load.leases,
+          .lease_ttl = load.lease_ttl,
+          .timeout = load.timeout};
+}
+
 }  // namespace
 
 Histogram LoadResult::AllLatencies() const {
@@ -494,23 +533,25 @@ Histogram LoadResult::AllLatencies() const {
 absl::StatusOr<LoadResult> RunLoad(Api& api, const std::vector<Address>& addresses,
                                    const LoadOptions& options,
                                    const std::vector<ServerProcess>& servers) {
-  if (options.mix.Has(Operation::kKeepAlive)) {
-    LoadOptions leases = options;
-    leases.requests = options.leases;
-    LOCKSTEP_RETURN_IF_ERROR(GrantLeases(api, addresses, std::move(leases)));
+  const bool renews = options.mix.Has(Operation::kKeepAlive);
+  if (renews) {
+    LOCKSTEP_RETURN_IF_ERROR(GrantLeases(api, addresses, options.leases, options));
   }
-  Load load(api, options, servers);
-  LOCKSTEP_RETURN_IF_ERROR(load.Connect(addresses));
-  return load.Run();
+  LOCKSTEP_ASSIGN_OR_RETURN(LoadResult result, ConnectAndRun(api, addresses, options, servers));
+  if (renews && options.lease_ttl < kDefaultLeaseTtl) {
+    // A lease that has expired cannot be revoked, which is no error here.
+    LOCKSTEP_RETURN_IF_ERROR(
+        ConnectAndRun(api, addresses, ForLeases(Operation::kRevoke, options.leases, options), {})
+            .status());
+  }
+  return result;
 }
 
-absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOptions options) {
-  options.mix = Mix{{{Operation::kGrant, 100}}};
-  options.concurrency = 256;
-  options.rate = 0;
-  options.compact_every = {};
-  options.progress = nullptr;
-  LOCKSTEP_ASSIGN_OR_RETURN(const LoadResult granted, RunLoad(api, addresses, options, {}));
+absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, std::uint64_t count,
+                         const LoadOptions& options) {
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const LoadResult granted,
+      ConnectAndRun(api, addresses, ForLeases(Operation::kGrant, count, options), {}));
   return granted.errors.empty()
              ? absl::OkStatus()
              : absl::UnavailableError("a lease was not granted: " + granted.errors.begin()->first);

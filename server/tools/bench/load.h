@@ -20,6 +20,8 @@
 
 namespace lockstep::server::bench {
 
+inline constexpr Duration kDefaultLeaseTtl = Seconds(3600);
+
 struct LoadOptions {
   Mix mix;         // the operations and their percentages
   KeySpace space;  // the number and sizes of keys and values
@@ -38,6 +40,13 @@ struct LoadOptions {
   std::uint64_t keys_per_put = 1;
   // The number of leases that kKeepAlive renews. kGrant gives them fixed IDs; with 0, the server chooses IDs.
   std::uint64_t leases = 10'000;
+  // Leases with a shorter TTL than the default are revoked after the load, so that none expires during a later one.
+  Duration lease_ttl = kDefaultLeaseTtl;
+  // The measurement starts with a compaction of all history from before the warm-up, and is extended until its
+  // response. REQUIRES: compact_every is 0.
+  bool compacts_history = false;
+  // Preset::kEtcdBenchmark: the program and its arguments.
+  std::vector<std::string> benchmark_command;
   Duration compact_every;          // through etcd's API; 0: never
   Duration timeout = Seconds(10);  // for each response, and to connect
   bool sessions = false;           // writes belong to sessions, one for each connection
@@ -73,8 +82,9 @@ absl::StatusOr<LoadResult> RunLoad(Api& api, const std::vector<Address>& address
                                    const LoadOptions& options,
                                    const std::vector<ServerProcess>& servers);
 
-// Grants `options.requests` leases of one hour. A lease whose ID already exists is no error.
-absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOptions options);
+// Grants `count` leases. A lease whose ID already exists is no error.
+absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, std::uint64_t count,
+                         const LoadOptions& options);
 
 }  // namespace lockstep::server::bench
 

@@ -23,8 +23,11 @@
 #include "server/tools/bench/child.h"
 #include "server/tools/bench/cluster.h"
 #include "server/tools/bench/comparison.h"
+#include "server/tools/bench/etcd_benchmark.h"
+#include "server/tools/bench/idle.h"
 #include "server/tools/bench/options.h"
 #include "server/tools/bench/report.h"
+#include "server/tools/bench/resumed_watches.h"
 #include "server/tools/bench/scenarios.h"
 #include "storage/status.h"
 
@@ -67,13 +70,27 @@ std::string WorkloadName(const LoadOptions& options) {
   return options.requests != 0 ? "fill" : options.mix.ToString();
 }
 
+decltype(&RunLoad) RunnerOf(const Mix& mix) {
+  switch (mix.preset) {
+    case Preset::kIdle:
+      return &RunIdle;
+    case Preset::kResumeWatches:
+      return &RunResumedWatches;
+    case Preset::kEtcdBenchmark:
+      return &RunEtcdBenchmark;
+    default:
+      return &RunLoad;
+  }
+}
+
 // Runs one load, with a progress line that starts with `label`.
 absl::StatusOr<Measurement> MeasureLoad(const std::string& label, Api& api,
                                         const std::vector<Address>& addresses, LoadOptions options,
                                         const std::vector<ServerProcess>& servers) {
   Progress progress(absl::StrCat(label, ", ", options.concurrency, " in flight"));
   options.progress = [&progress](int percent) { progress.Show(percent); };
-  LOCKSTEP_ASSIGN_OR_RETURN(LoadResult result, RunLoad(api, addresses, options, servers));
+  LOCKSTEP_ASSIGN_OR_RETURN(LoadResult result,
+                            RunnerOf(options.mix)(api, addresses, options, servers));
   return Measurement{.store = api.name(),
                      .workload = WorkloadName(options),
                      .mix = options.mix,
@@ -143,8 +160,9 @@ class Comparer {
     for (int round = 0; round < command_.rounds; ++round) {
       for (std::size_t i = 0; status.ok() && i < command_.series.mixes.size(); ++i) {
         for (const int concurrency : command_.series.concurrencies) {
-          status.Update(
-              CompareLoad(command_.series.LoadFor(command_.series.mixes[i], concurrency)));
+          LoadOptions options = command_.series.LoadFor(command_.series.mixes[i], concurrency);
+          options.compacts_history = options.compacts_history && round + 1 == command_.rounds;
+          status.Update(CompareLoad(options));
         }
       }
     }

@@ -81,14 +81,15 @@ absl::Status ParseEndpoints(const std::string& text, std::vector<Address>* endpo
 
 absl::Status CheckSupported(bool etcd, const std::vector<Mix>& mixes) {
   for (const Mix& mix : mixes) {
+    if (!etcd && mix.preset != Preset::kNone) {
+      return Invalid(absl::StrCat("--op: ", mix.ToString(), " requires --api etcd"));
+    }
     for (const Mix::Part& part : mix.parts) {
       if (etcd && !EtcdSupports(part.operation)) {
         return Invalid(absl::StrCat("--op: etcd has no ", NameOf(part.operation)));
       }
       if (!etcd && !LockstepSupports(part.operation)) {
-        return Invalid(absl::StrCat(
-            "--op: ", mix.preset != Preset::kNone ? mix.ToString() : NameOf(part.operation),
-            " requires --api etcd"));
+        return Invalid(absl::StrCat("--op: ", NameOf(part.operation), " requires --api etcd"));
       }
     }
   }
@@ -98,6 +99,9 @@ absl::Status CheckSupported(bool etcd, const std::vector<Mix>& mixes) {
 absl::Status CheckApiFlags(bool etcd, const Series& series) {
   if (!etcd && series.load.compact_every != Duration()) {
     return Invalid("--compact-every requires --api etcd");
+  }
+  if (!etcd && series.load.compacts_history) {
+    return Invalid("--compact-history requires --api etcd");
   }
   return etcd && series.load.sessions ? Invalid("--sessions: etcd has no sessions")
                                       : absl::OkStatus();
@@ -200,6 +204,9 @@ absl::StatusOr<Command> MakeCompare(const CLI::App& app, const CompareArguments&
   CompareCommand command{
       .scenarios = a.scenarios, .directory = a.directory, .html = a.html, .tls = a.tls};
   LOCKSTEP_ASSIGN_OR_RETURN(command.series, MakeSeries(app, a.series));
+  if (a.tls && !command.series.load.benchmark_command.empty()) {
+    return Invalid("--tls does not apply to --op benchmark");
+  }
   if (app.count("--op") == 0 && !a.scenarios.empty()) {
     command.series.mixes.clear();
   }

@@ -94,7 +94,8 @@ Json ServerJson(const Usage::Process& server, const LoadResult& result) {
 
 bool Measurement::disturbed() const {
   // The kernel's writeback for the servers is not charged to their processes.
-  return result.usage.other_processors() > (mix.Writes() ? 0.45 : 0.25);
+  return result.usage.other_processors() >
+         (mix.Writes() || mix.preset == Preset::kEtcdBenchmark ? 0.45 : 0.25);
 }
 
 std::string JsonLine(const Json& json) {

@@ -10,6 +10,31 @@
 #include "storage/status.h"
 
 namespace lockstep::server::bench {
+namespace {
+
+absl::StatusOr<etcdserverpb::RangeResponse> CallRange(const Address& address,
+                                                      const etcdserverpb::RangeRequest& request,
+                                                      Duration timeout, const rpc::TlsClient* tls) {
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const std::string bytes,
+      rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
+  LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+  etcdserverpb::RangeResponse response;
+  if (!response.ParseFromString(bytes)) {
+    return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
+  }
+  return response;
+}
+
+}  // namespace
+
+absl::StatusOr<std::uint64_t> CurrentRevision(const Address& address, Duration timeout,
+                                              const rpc::TlsClient* tls) {
+  etcdserverpb::RangeRequest request;
+  request.set_key("k");
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto response, CallRange(address, request, timeout, tls));
+  return static_cast<std::uint64_t>(response.header().revision());
+}
 
 absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
                                                          const KeySpace& space, Duration timeout,
@@ -25,14 +50,7 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
     const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);
     request.set_key(space.Key(revisions.size()));
     request.set_range_end(space.Key(end));
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const std::string response,
-        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
-    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
-    etcdserverpb::RangeResponse page;
-    if (!page.ParseFromString(response)) {
-      return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const auto page, CallRange(address, request, timeout, tls));
     for (const mvccpb::KeyValue& found : page.kvs()) {
       if (found.key() != space.Key(revisions.size())) {
         break;

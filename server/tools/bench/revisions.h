@@ -1,4 +1,4 @@
-// Reads the revisions on which a benchmark's conditional updates depend.
+// Reads the revisions on which a benchmark's updates, compactions and watches depend.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_REVISIONS_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_REVISIONS_H_
@@ -13,6 +13,10 @@
 #include "server/tools/bench/workload.h"
 
 namespace lockstep::server::bench {
+
+// Returns the store's current revision.
+absl::StatusOr<std::uint64_t> CurrentRevision(const Address& address, Duration timeout,
+                                              const rpc::TlsClient* tls);
 
 // Returns the mod revision of each key, listed through etcd's API as by a starting Kubernetes API server. `timeout`
 // applies to each page. Returns NotFound if a key is missing.

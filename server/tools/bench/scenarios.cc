@@ -171,12 +171,11 @@ absl::StatusOr<double> MemoryOfWatch(Cluster& cluster, const LoadOptions& load) 
 absl::StatusOr<double> MemoryOfLease(Cluster& cluster, const LoadOptions& load) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, RestartAndFindLeader(cluster));
   LoadOptions grants = load;
-  grants.requests = kObjects;
   grants.leases = 0;
   const UsageMeter meter(cluster.servers());
   LOCKSTEP_ASSIGN_OR_RETURN(const Usage before, meter.Read());
   LOCKSTEP_RETURN_IF_ERROR(
-      GrantLeases(*MakeEtcdApi(cluster.tls()), {cluster.endpoints()[leader]}, std::move(grants)));
+      GrantLeases(*MakeEtcdApi(cluster.tls()), {cluster.endpoints()[leader]}, kObjects, grants));
   LOCKSTEP_ASSIGN_OR_RETURN(const Usage after, meter.Read());
   return (after.servers_resident_bytes() - before.servers_resident_bytes()) / kObjects /
          static_cast<double>(cluster.size());

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "server/tools/bench/child.h"
 #include "server/tools/bench/flags.h"
 #include "server/tools/bench/node_lease.h"
 #include "storage/status.h"
@@ -51,8 +52,11 @@ SeriesArguments WithPresetDefaults(const CLI::App& app, SeriesArguments a) {
     set_default("--concurrency", a.concurrency, "64");
   } else if (preset == Preset::kHeartbeats) {
     set_default("--keys", a.keys, "1000000");
+    set_default("--distribution", a.distribution, "round-robin");
     set_default("--compact-every", a.compact_every, "5m");
     set_default("--concurrency", a.concurrency, "512");
+  } else if (preset != Preset::kNone) {
+    set_default("--concurrency", a.concurrency, "1");
   }
   return a;
 }
@@ -91,13 +95,15 @@ absl::StatusOr<Mix> ParseMix(const std::string& text) {
 // Checks that the key space and the flags suit the operations.
 absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
                         const std::vector<Mix>& mixes) {
+  const Preset preset = PresetNamed(a.operations);
   const auto has = [&mixes](Operation operation) {
     return absl::c_any_of(mixes, [operation](const Mix& mix) { return mix.Has(operation); });
   };
   for (const auto& [flag, is_given, operation] :
        {std::tuple("--range-keys", a.range_keys.has_value(), Operation::kRange),
-        std::tuple("--watchers", a.watchers && !mixes.front().has_api_servers(), Operation::kWatch),
-        std::tuple("--leases", a.leases.has_value(), Operation::kKeepAlive)}) {
+        std::tuple("--watchers", a.watchers && Mix::Of(preset).watchers == 0, Operation::kWatch),
+        std::tuple("--leases", a.leases && preset != Preset::kIdle, Operation::kKeepAlive),
+        std::tuple("--lease-ttl", a.lease_ttl.has_value(), Operation::kKeepAlive)}) {
     if (is_given && !has(operation)) {
       return Invalid(absl::StrCat(flag, " requires --op ", NameOf(operation)));
     }
@@ -107,10 +113,14 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
       return Invalid(absl::StrCat("--range-keys: a range of ", mix.range_keys,
                                   " keys, and there are ", space.keys, " (--keys)"));
     }
-    if (mix.preset != Preset::kNone && mix.preset != PresetNamed(a.operations)) {
+    if (mix.preset != Preset::kNone && mix.preset != preset) {
       return Invalid(absl::StrCat("--op: ", mix.ToString(),
                                   " has defaults of its own, and must be the only operation"));
     }
+  }
+  if (a.compact_history &&
+      absl::c_any_of(mixes, [](const Mix& mix) { return mix.parts.empty(); })) {
+    return Invalid(absl::StrCat("--compact-history does not apply to --op ", a.operations));
   }
   if (has(Operation::kTxn) && space.keys > kKeysOfTxnMax) {
     return Invalid(absl::StrCat("--keys: at most ", kKeysOfTxnMax, " with --op txn"));
@@ -147,21 +157,47 @@ absl::Status ParseMixes(const SeriesArguments& a, const KeySpace& space, std::ve
   return CheckMixes(a, space, *mixes);
 }
 
+absl::StatusOr<std::vector<std::string>> ParseBenchmarkCommand(const SeriesArguments& a) {
+  if (PresetNamed(a.operations) != Preset::kEtcdBenchmark) {
+    if (a.benchmark || a.benchmark_flags) {
+      return Invalid("--benchmark and --benchmark-flags require --op benchmark");
+    }
+    return std::vector<std::string>();
+  }
+  if (!a.benchmark_flags) {
+    return Invalid("--op benchmark requires --benchmark-flags");
+  }
+  std::vector<std::string> command = absl::StrSplit(*a.benchmark_flags, ' ', absl::SkipEmpty());
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string program,
+                            FindProgram(a.benchmark.value_or("benchmark")));
+  command.insert(command.begin(), program);
+  return command;
+}
+
 absl::Status UseNodeLeases(const CLI::App& app, KeySpace* space) {
-  for (const char* const flag : {"--key-size", "--value-size", "--values", "--distribution"}) {
+  for (const char* const flag : {"--key-size", "--value-size", "--values"}) {
     if (app.count(flag) != 0) {
       return Invalid(absl::StrCat(flag, " does not apply to --op heartbeats"));
     }
   }
   space->key_size = NodeLeaseKeySize();
   space->value_size = NodeLeaseSize();
-  space->distribution = Distribution::kRoundRobin;
   space->objects = Objects::kNodeLeases;
   return absl::OkStatus();
 }
 
 absl::Status ParseKeySpace(const CLI::App& app, const SeriesArguments& a, KeySpace* space) {
   LOCKSTEP_ASSIGN_OR_RETURN(space->keys, ParseNumber<std::uint64_t>("--keys", a.keys, 1, kKeysMax));
+  if (a.distribution == "zipf") {
+    space->distribution = Distribution::kZipf;
+  } else if (a.distribution == "sequential") {
+    space->distribution = Distribution::kSequential;
+  } else if (a.distribution == "round-robin") {
+    space->distribution = Distribution::kRoundRobin;
+  } else if (a.distribution != "uniform") {
+    return Invalid(absl::StrCat("--distribution: '", a.distribution,
+                                "' is not one of uniform, zipf, sequential, round-robin"));
+  }
   if (PresetNamed(a.operations) == Preset::kHeartbeats) {
     return UseNodeLeases(app, space);
   }
@@ -180,14 +216,6 @@ absl::Status ParseKeySpace(const CLI::App& app, const SeriesArguments& a, KeySpa
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_pods,
                             ParseChoice("--values", a.values, "random", "pods"));
   space->objects = has_pods ? Objects::kPods : Objects::kRandom;
-  if (a.distribution == "zipf") {
-    space->distribution = Distribution::kZipf;
-  } else if (a.distribution == "sequential") {
-    space->distribution = Distribution::kSequential;
-  } else if (a.distribution != "uniform") {
-    return Invalid(absl::StrCat("--distribution: '", a.distribution,
-                                "' is not one of uniform, zipf, sequential"));
-  }
   return absl::OkStatus();
 }
 
@@ -204,17 +232,29 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
       "leases, gets and lists, with three watchers: --values pods --value-size 4000-20000 "
       "--compact-every 5s --warmup 40s --duration 20s --concurrency 64, unless given); "
       "heartbeats (txn on the Lease object of each Kubernetes node in turn, with three watchers: "
-      "--keys 1000000 --compact-every 5m --concurrency 512, unless given).");
+      "--keys 1000000 --distribution round-robin --compact-every 5m --concurrency 512, unless "
+      "given); idle (no requests, with --leases granted; each second is an operation); "
+      "resume-watches (watches of quiet prefixes that start where the fill began; each is an "
+      "operation); benchmark (etcd's own tool).");
   AddOption(app, "--concurrency", "N,...", &a->concurrency,
             "Numbers of requests in flight, measured in turn. With --rate: the maximum.");
   AddOption(app, "--range-keys", "N,...", &a->range_keys,
             absl::StrCat(
                 "Numbers of keys in a range, measured in turn. Default: ", kDefaultRangeKeys, "."));
-  AddOption(app, "--watchers", "N,...", &a->watchers,
-            absl::StrCat("Numbers of watchers on all keys, measured in turn. Default: ",
-                         kDefaultWatchers, "; for kubernetes and heartbeats, 3."));
+  AddOption(
+      app, "--watchers", "N,...", &a->watchers,
+      absl::StrCat("Numbers of watchers on all keys, measured in turn. Default: ", kDefaultWatchers,
+                   "; for kubernetes and heartbeats, 3; for resume-watches, 1000."));
   AddOption(app, "--leases", "N", &a->leases,
             absl::StrCat("Number of leases to keep alive. Default: ", kDefaultLeases, "."));
+  AddOption(app, "--lease-ttl", "TIME", &a->lease_ttl,
+            "TTL of the leases to keep alive, in whole seconds. Default: 1h.");
+  AddOption(
+      app, "--benchmark", "PATH", &a->benchmark,
+      "Path to etcd's benchmark tool, for --op benchmark. It gets --concurrency as --clients, and "
+      "--connections as --conns. Default: the one in PATH.");
+  AddOption(app, "--benchmark-flags", "TEXT", &a->benchmark_flags,
+            "Command and flags for that tool, such as 'put --total 100000'.");
   AddOption(app, "--connections", "N", &a->connections,
             "Number of connections. Default: 1 if --concurrency is below 16, else 10.");
   AddOption(app, "--rate", "N", &a->rate,
@@ -229,8 +269,15 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
   AddOption(app, "--compact-every", "TIME", &a->compact_every,
             "Interval of compactions, each up to the revision at the previous one. Requires "
             "--api etcd. 0: never.");
-  AddOption(app, "--distribution", "uniform|zipf|sequential", &a->distribution,
-            "Distribution of the requested keys.");
+  app.add_flag(
+         "--compact-history", a->compact_history,
+         "Instead of periodic compactions, start the measurement with one of all earlier history, "
+         "and extend it until the response. compare does so in its last round. Requires --api "
+         "etcd.")
+      ->excludes("--compact-every");
+  AddOption(app, "--distribution", "uniform|zipf|sequential|round-robin", &a->distribution,
+            "Distribution of the requested keys. round-robin takes each in turn, in a scattered "
+            "order. With sequential, leases are also renewed in turn.");
   AddOption(app, "--warmup", "TIME", &a->warmup,
             "Duration of unmeasured load before each measurement.");
   AddOption(app, "--duration", "TIME", &a->duration,
@@ -266,6 +313,12 @@ absl::StatusOr<Series> MakeSeries(const CLI::App& app, const SeriesArguments& ar
   LOCKSTEP_ASSIGN_OR_RETURN(series.max_age, ParseTime("--max-age", a.max_age, Milliseconds(1)));
   LOCKSTEP_ASSIGN_OR_RETURN(load.compact_every,
                             ParseTime("--compact-every", a.compact_every, Duration()));
+  if (a.lease_ttl) {
+    LOCKSTEP_ASSIGN_OR_RETURN(load.lease_ttl, ParseTime("--lease-ttl", *a.lease_ttl, Seconds(1)));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(load.benchmark_command, ParseBenchmarkCommand(a));
+  load.compacts_history = a.compact_history;
+  load.compact_every = a.compact_history ? Duration() : load.compact_every;
   load.sessions = a.sessions;
   return series;
 }
@@ -280,10 +333,14 @@ LoadOptions Series::LoadFor(const Mix& mix, int concurrency) const {
 
 LoadOptions Series::Fill() const {
   LoadOptions options = LoadFor(Mix{{{Operation::kPut, 100}}}, 256);
-  options.space.distribution = Distribution::kSequential;
+  // In a steady state, values were last written in the order in which they are updated.
+  if (options.space.distribution != Distribution::kRoundRobin) {
+    options.space.distribution = Distribution::kSequential;
+  }
   options.requests = options.space.keys;
   options.rate = 0;
   options.compact_every = {};
+  options.compacts_history = false;
   return options;
 }
 
@@ -291,6 +348,9 @@ LoadOptions Series::BatchedFill() const {
   constexpr std::uint64_t kBytesPerPut = 512 << 10;
   constexpr int kConcurrency = 16;  // keeps the data in flight to a few megabytes
   LoadOptions options = Fill();
+  if (!mixes.empty() && mixes.front().preset == Preset::kResumeWatches) {
+    return options;
+  }
   const std::uint64_t pair = options.space.key_size + options.space.largest_value();
   options.keys_per_put = std::clamp<std::uint64_t>(kBytesPerPut / pair, 1,
                                                    std::min(kKeysPerPutMax, options.space.keys));

@@ -27,7 +27,8 @@ struct Series {
 
   // Returns the options of one measurement. By default, a low concurrency uses one connection.
   LoadOptions LoadFor(const Mix& mix, int concurrency) const;
-  // Both loads put each key once: Fill() with one request per key, BatchedFill() in large transactions.
+  // Both loads put each key once: Fill() with one request per key, BatchedFill() in large transactions,
+  // unless the workload needs a revision for each key.
   LoadOptions Fill() const;
   LoadOptions BatchedFill() const;
 };
@@ -40,6 +41,9 @@ struct SeriesArguments {
   std::optional<std::string> range_keys;
   std::optional<std::string> watchers;
   std::optional<std::string> leases;
+  std::optional<std::string> lease_ttl;
+  std::optional<std::string> benchmark;
+  std::optional<std::string> benchmark_flags;
   std::string rate = "0";
   std::string keys = "100000";
   std::string key_size = "20";
@@ -53,6 +57,7 @@ struct SeriesArguments {
   std::string timeout = "10s";
   std::string max_age = "1s";
   bool sessions = false;
+  bool compact_history = false;
 };
 
 void AddSeriesFlags(CLI::App& app, SeriesArguments* a);

@@ -1,14 +1,17 @@
 #include "server/tools/bench/usage.h"
 
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <ctime>
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "server/shell/os/interrupt.h"
 #include "storage/status.h"
 
 namespace lockstep::server::bench {
@@ -18,6 +21,15 @@ double ReadClock(clockid_t clock) {
   timespec time{};
   clock_gettime(clock, &time);
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) * 1e-9;
+}
+
+double ChildrenSeconds() {
+  rusage usage{};
+  if (getrusage(RUSAGE_CHILDREN, &usage) != 0) {
+    return 0;
+  }
+  return static_cast<double>(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+         static_cast<double>(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1e-6;
 }
 
 std::uint64_t ResidentBytes(pid_t pid) {
@@ -72,6 +84,16 @@ double MachineSeconds() {
 }
 
 }  // namespace
+
+absl::Status Pause(Duration duration) {
+  const Instant end = Now() + duration;
+  for (Instant now = Now(); now < end; now = Now()) {
+    std::this_thread::sleep_for(
+        std::chrono::nanoseconds(std::min(end - now, Milliseconds(100)).ns));
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+  }
+  return absl::OkStatus();
+}
 
 const char* NameOf(MemberRole role) {
   return role == MemberRole::kLeader ? "leader" : role == MemberRole::kFollower ? "follower" : "";
@@ -128,7 +150,7 @@ absl::StatusOr<Usage> UsageMeter::End() const {
 absl::StatusOr<Usage> UsageMeter::Read() const {
   Usage usage;
   usage.seconds = ToSeconds(Now() - Instant());
-  usage.client_cpu_seconds = ReadClock(CLOCK_PROCESS_CPUTIME_ID);
+  usage.client_cpu_seconds = ReadClock(CLOCK_PROCESS_CPUTIME_ID) + ChildrenSeconds();
   usage.machine_cpu_seconds = MachineSeconds();
   for (const ServerProcess& server : servers_) {
     clockid_t clock = 0;

@@ -25,6 +25,9 @@ inline Instant Now() {
 
 inline double ToSeconds(Duration duration) { return static_cast<double>(duration.ns) * 1e-9; }
 
+// Sleeps. Returns Cancelled after an interrupt.
+absl::Status Pause(Duration duration);
+
 enum class MemberRole : std::uint8_t { kUnknown, kLeader, kFollower };
 // Returns "leader", "follower" or "".
 const char* NameOf(MemberRole role);
@@ -52,7 +55,7 @@ struct Usage {
   };
   double seconds = 0;
   std::vector<Process> servers;
-  double client_cpu_seconds = 0;
+  double client_cpu_seconds = 0;  // of this process, and of its children that have exited
   // The CPU time of everything on the machine.
   double machine_cpu_seconds = 0;
 

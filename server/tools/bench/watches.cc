@@ -80,6 +80,8 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
     request.mutable_create_request()->set_key(keys[i].key);
     request.mutable_create_request()->set_range_end(keys[i].range_end);
     request.mutable_create_request()->set_prev_kv(keys[i].wants_previous);
+    request.mutable_create_request()->set_start_revision(
+        static_cast<std::int64_t>(keys[i].start_revision));
     watches->streams_[i % watches->streams_.size()]->call.AddRequest(request);
   }
   watches->unconfirmed_ = keys.size();

@@ -24,6 +24,7 @@ struct WatchedKeys {
   std::string key;
   std::string range_end;  // exclusive; empty: only `key`
   bool wants_previous = false;
+  std::uint64_t start_revision = 0;  // 0: the next one
 };
 
 struct WatchEvent {

@@ -30,6 +30,7 @@ constexpr std::uint64_t kFirstLease = std::uint64_t{0x62656e6368} << 20;
 
 constexpr std::size_t kNodeLeaseBytes = 500;
 constexpr std::uint64_t kApiServers = 3;
+constexpr std::uint64_t kResumedWatches = 1000;
 
 // Returns a step that visits all `keys` in a cycle. The golden ratio keeps recently visited keys far apart.
 std::uint64_t StrideFor(std::uint64_t keys) {
@@ -112,7 +113,9 @@ Mix Mix::Of(Preset preset) {
   } else if (preset == Preset::kHeartbeats) {
     mix.parts = {{Operation::kTxn, 100}};
   }
-  mix.watchers = mix.has_api_servers() ? kApiServers : 0;
+  mix.watchers = mix.has_api_servers()              ? kApiServers
+                 : preset == Preset::kResumeWatches ? kResumedWatches
+                                                    : 0;
   return mix;
 }
 
@@ -198,10 +201,13 @@ void Workload::Next(std::uint64_t keys, Request* request) {
     case Operation::kLease:
       return;
     case Operation::kGrant:
+    case Operation::kRevoke:
       request->lease = leases_ == 0 ? 0 : kFirstLease + next_lease_++ % leases_;
       return;
     case Operation::kKeepAlive:
-      request->lease = kFirstLease + random_.Below(leases_);
+      request->lease =
+          kFirstLease + (space_.distribution == Distribution::kSequential ? next_lease_++ % leases_
+                                                                          : random_.Below(leases_));
       return;
     case Operation::kRange:
       request->keys = mix_.range_keys;

@@ -49,8 +49,13 @@ enum class Preset : std::uint8_t {
   kNone,
   kKubernetes,  // kCompareAndSet puts node leases
   kHeartbeats,
+  // RunLoad() does not run the following, which have no Mix::parts.
+  kIdle,
+  kResumeWatches,
+  kEtcdBenchmark,
 };
-inline constexpr std::array<const char*, 3> kPresetNames = {"", "kubernetes", "heartbeats"};
+inline constexpr std::array<const char*, 6> kPresetNames = {"",     "kubernetes",     "heartbeats",
+                                                            "idle", "resume-watches", "benchmark"};
 
 // Operations with percentages that add up to 100.
 struct Mix {
@@ -60,7 +65,7 @@ struct Mix {
   };
   std::vector<Part> parts;
   std::uint64_t range_keys = 0;  // keys per kRange
-  std::uint64_t watchers = 0;    // each watches all keys
+  std::uint64_t watchers = 0;    // each watches all keys, except with kResumeWatches
   Preset preset = Preset::kNone;
 
   static Mix Of(Preset preset);
@@ -93,7 +98,7 @@ class Zipf {
 
 class Workload {
  public:
-  // kGrant and kKeepAlive use `leases` fixed IDs. With 0, kGrant lets the server choose.
+  // kGrant, kKeepAlive and kRevoke use `leases` fixed IDs. With 0, kGrant lets the server choose.
   Workload(const KeySpace& space, Mix mix, std::uint64_t seed, std::uint64_t leases = 0);
 
   // Generates the operation, the key and a new value. The caller sets the key of kCompareAndSet and the lease of

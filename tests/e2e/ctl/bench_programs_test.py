@@ -1,6 +1,7 @@
 """Runs lockstep-bench against real members. The runs are too short for meaningful numbers."""
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness import Background, run, wait
+from harness.rpc import Client
 
 
 @pytest.fixture
@@ -88,6 +90,23 @@ def test_compare(bench, compare, flags, expected):
     output = bench(*compare, '--rounds=1', *flags.split()).stdout
     for text in expected:
         assert text in output
+
+
+def test_compare_compacts_the_history_in_its_last_round(bench, compare):
+    output = bench(*compare, '--api=etcd', '--nodes=1', '--rounds=3', '--op=put', '--concurrency=4', '--json',
+                   '--compact-history').stdout
+    puts = [line for line in map(json.loads, output.splitlines()) if line.get('op') == 'put']
+    assert [line.get('compactions', 0) for line in puts] == [0, 0, 0, 0, 1, 1]
+
+
+def test_each_resumed_watch_receives_one_event_in_every_run(bench, member):
+    command = ['run', '--api=etcd', '--endpoints', member.start().client, '--op=resume-watches', '--watchers=150',
+               '--json']
+    assert 'use --fill' in bench(*command, code=1).stderr
+    for flags in ['--fill'], []:
+        assert json.loads(bench(*command, *flags).stdout.splitlines()[-1])['operations'] == 150
+    Client(member)('Compact', revision=100)
+    assert 'fell behind the compaction' in bench(*command, code=1).stderr
 
 
 def test_compare_writes_a_report_and_cleans_up(bench, compare, data_dir, tmp_path):

@@ -125,6 +125,7 @@ class Store {
       if (!leases.insert(id).second) {
         return {.grpc_status = "9", .grpc_message = "etcdserver: lease already exists"};
       }
+      last_ttl = request.ttl();
       pb::LeaseGrantResponse response;
       response.set_id(id);
       return {.message = response.SerializeAsString()};
@@ -137,6 +138,7 @@ class Store {
     }
     pb::LeaseKeepAliveRequest request;
     EXPECT_TRUE(request.ParseFromString(message));
+    ++renewals[request.id()];
     pb::LeaseKeepAliveResponse response;
     response.set_id(request.id());
     response.set_ttl(leases.contains(request.id()) ? 60 : 0);
@@ -147,6 +149,8 @@ class Store {
   std::map<std::string, std::int64_t> revisions;  // only transactions set them
   std::int64_t revision = 1;
   std::set<std::int64_t> leases;
+  std::int64_t last_ttl = 0;
+  std::map<std::int64_t, int> renewals;  // by lease
   int conflicts = 0;
   int largest_batch = 0;
   std::map<std::string, int> calls;
@@ -270,6 +274,45 @@ TEST(LoadTest, LeasesAreRevokedAndKeptAlive) {
     EXPECT_EQ(renewed->operations, 100u);
     EXPECT_EQ(store.leases.size(), 30u);
   }
+}
+
+TEST(LoadTest, ShortLeasesAreRenewedInTurnAndThenRevoked) {
+  Store store;
+  FakeServer server(std::ref(store));
+  LoadOptions options = SmallLoad(Operation::kKeepAlive, 90);
+  options.leases = 30;
+  options.lease_ttl = Seconds(10);
+  options.space.distribution = Distribution::kSequential;
+  ASSERT_TRUE(RunLoad(*MakeEtcdApi(), {server.address()}, options, {}).ok());
+  EXPECT_EQ(store.last_ttl, 10);
+  EXPECT_EQ(store.renewals.size(), 30u);
+  for (const auto& [lease, times] : store.renewals) {
+    EXPECT_EQ(times, 3) << lease;
+  }
+  EXPECT_TRUE(store.leases.empty());
+}
+
+TEST(LoadTest, CompactsEarlierHistoryOnceAndPhysically) {
+  std::vector<pb::CompactionRequest> compactions;
+  FakeServer server([&compactions](const std::string& path, const std::string& message) {
+    if (path == "/etcdserverpb.KV/Compact") {
+      EXPECT_TRUE(compactions.emplace_back().ParseFromString(message));
+    }
+    pb::RangeResponse response;  // only a header, which all responses have
+    response.mutable_header()->set_revision(path == "/etcdserverpb.KV/Range" ? 7 : 100);
+    return Reply{.message = response.SerializeAsString()};
+  });
+  LoadOptions options = SmallLoad(Operation::kPut, 0);
+  options.warmup = Duration();
+  options.duration = Milliseconds(1);
+  options.compacts_history = true;
+  const absl::StatusOr<LoadResult> result =
+      RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->compactions, 1u);
+  ASSERT_EQ(compactions.size(), 1u);
+  EXPECT_EQ(compactions[0].revision(), 7);
+  EXPECT_TRUE(compactions[0].physical());
 }
 
 TEST(LoadTest, MissingKeyIsAnError) {

@@ -111,6 +111,8 @@ TEST(BenchOptionsTest, FillBatchesOnlySmallValues) {
   EXPECT_EQ(run.series.BatchedFill().requests, 1000u);
   const auto large = Parsed<RunCommand>({"run", "--value-size", "1000000"});
   EXPECT_EQ(large.series.BatchedFill().keys_per_put, 1u);
+  const auto resumed = Parsed<RunCommand>({"run", "--api", "etcd", "--op", "resume-watches"});
+  EXPECT_EQ(resumed.series.BatchedFill().keys_per_put, 1u) << "each change needs a revision";
 }
 
 TEST(BenchOptionsTest, ParsesCompare) {
@@ -152,6 +154,7 @@ TEST(BenchOptionsTest, HeartbeatsHaveAMillionKeysAndThreeWatchers) {
   EXPECT_EQ(series.load.space.keys, 1'000'000u);
   EXPECT_EQ(series.load.compact_every, Seconds(300));
   EXPECT_EQ(series.mixes.at(0).watchers, 3u);
+  EXPECT_EQ(series.BatchedFill().space.distribution, Distribution::kRoundRobin);
   const Series varied =
       Parsed<RunCommand>({"run", "--api", "etcd", "--op", "heartbeats", "--watchers", "0,3"})
           .series;
@@ -207,6 +210,14 @@ TEST(BenchOptionsTest, ErrorsNameTheInvalidArgument) {
       {{"compare", "--to", "follower"}, "only Lockstep's leader accepts writes"},
       {{"compare", "--to", "all"}, "only Lockstep's leader accepts writes"},
       {{"compare", "--to", "any"}, "not one of leader, follower, all"},
+      {{"run", "--op", "idle"}, "idle requires --api etcd"},
+      {{"run", "--lease-ttl", "10s"}, "--lease-ttl requires --op keep-alive"},
+      {{"run", "--compact-history"}, "--compact-history requires --api etcd"},
+      {{"run", "--api", "etcd", "--compact-history", "--compact-every", "1s"}, "excludes"},
+      {{"run", "--api", "etcd", "--compact-history", "--op", "idle"},
+       "does not apply to --op idle"},
+      {{"run", "--api", "etcd", "--op", "benchmark"}, "requires --benchmark-flags"},
+      {{"run", "--benchmark", "/bin/true"}, "require --op benchmark"},
       {{"run", "--op", "heartbeats"}, "heartbeats requires --api etcd"},
       {{"run", "--api", "etcd", "--op", "heartbeats", "--value-size", "9"},
        "--value-size does not apply"},
