@@ -21,7 +21,8 @@ namespace {
 constexpr std::uint64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
 
 // More than the longest encoding of everything in a message (an entry) but its payload.
-constexpr std::uint64_t kMessageOverheadBytes = 208;
+constexpr std::uint64_t kMessageOverheadBytes = 160;
+constexpr std::uint64_t kClockBytes = 24;
 constexpr std::uint64_t kEntryOverheadBytes = 64;
 
 void Encode(const raft::LogPosition& position, v1::LogPosition* out) {
@@ -491,7 +492,8 @@ absl::Status CheckEnvelope(const v1::PeerMessage& message) {
 }  // namespace
 
 std::uint64_t EncodedBytesBound(const raft::Message& message) {
-  std::uint64_t bytes = kMessageOverheadBytes;
+  std::uint64_t bytes =
+      kMessageOverheadBytes + (message.clock != raft::ClockReading() ? kClockBytes : 0);
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     for (const raft::Entry& entry : append->entries) {
       bytes += kEntryOverheadBytes + entry.payload.size();
@@ -499,7 +501,7 @@ std::uint64_t EncodedBytesBound(const raft::Message& message) {
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     bytes += snapshot->part.data.size();
   } else if (const auto* table = std::get_if<raft::Renewals>(&message.body)) {
-    bytes += table->renewals.size() * sizeof(LeaseRenewal);
+    bytes += kEntryOverheadBytes + table->renewals.size() * sizeof(LeaseRenewal);
   }
   return bytes;
 }

@@ -857,6 +857,9 @@ void Node::StepDownUnlessQuorumHeard() {
 // ---- Messages ---------------------------------------------------------------------------------
 
 Message Node::MakeMessage(NodeId to, Term term, Body body) const {
+  const auto* const append = std::get_if<AppendEntries>(&body);
+  const bool has_clock =
+      append != nullptr ? append->entries.empty() : std::holds_alternative<RequestVoteReply>(body);
   return {.cluster = config_.cluster,
           .from = config_.id,
           .to = to,
@@ -866,7 +869,7 @@ Message Node::MakeMessage(NodeId to, Term term, Body body) const {
           .state = {},
           .origin = membership().membership.origin,
           .rules_known = kRulesKnown,
-          .clock = clock_};
+          .clock = has_clock ? clock_ : ClockReading()};
 }
 
 void Node::SendNow(NodeId to, Term term, Body body) {

@@ -43,7 +43,11 @@ std::vector<std::string> PeerMessageExamples() {
       raft::Refused{raft::Refused::Reason::kForgotten, {5}},
       raft::Knock{},
       raft::ReadIndex{77},
-      raft::ReadIndexReply{77, {5}}};
+      raft::ReadIndexReply{77, {5}},
+      raft::ForwardReply{
+          .number = 77, .position = {}, .lease = raft::LeaseReply{0, Seconds(5), {3}, {9}}},
+      raft::RenewalsRequest{1, {2}, {3}, {3}, 5},
+      raft::Renewals{1, {2}, {3}, {9}, {{{7}, {8}}}, true, ClusterTime{1}, {2}, {4}, 5}};
   std::vector<std::string> examples;
   for (const raft::Body& body : bodies) {
     examples.push_back(net::EncodeMessage({{1}, {2}, {3}, {4}, {5}, body, {{3}, 99}, {6}, 2}));

@@ -74,8 +74,26 @@ raft::AppendEntries SomeAppend(Term term) {
   return append;
 }
 
+raft::Renewals SomeRenewals(Term term) {
+  raft::Renewals chunk{.number = Number(0, kMax64),
+                       .term = {Number(0, term.value)},
+                       .after = {Number(0, kMax63)},
+                       .until = {Number(0, kMax63)},
+                       .is_last = *rc::gen::arbitrary<bool>(),
+                       .logged_until = {Number(0, kMax63)},
+                       .configuration = {Number(0, kMax63)},
+                       .process = Number(0, kMax64)};
+  if (*rc::gen::arbitrary<bool>()) {
+    chunk.unknown_until = ClusterTime{Number(0, kMax63)};
+  }
+  for (std::uint64_t left = Number(0, 20); left > 0; --left) {
+    chunk.renewals.push_back({{Number(1, kMax64)}, {Number(0, kMax63)}});
+  }
+  return chunk;
+}
+
 raft::Body SomeBody(Term term) {
-  switch (*rc::gen::inRange(0, 11)) {
+  switch (*rc::gen::inRange(0, 15)) {
     case 0: {
       const bool pre_vote = *rc::gen::arbitrary<bool>();
       const bool transfer = !pre_vote && *rc::gen::arbitrary<bool>();
@@ -129,6 +147,24 @@ raft::Body SomeBody(Term term) {
       const std::uint64_t number = Number(0, std::numeric_limits<std::uint64_t>::max());
       return raft::ReadIndexReply{number, {Number(0, kMax63)}};
     }
+    case 10:
+      return raft::RenewalsRequest{Number(0, kMax64),
+                                   {Number(0, term.value)},
+                                   {Number(0, kMax63)},
+                                   {Number(0, kMax63)},
+                                   Number(0, kMax64)};
+    case 11:
+      return SomeRenewals(term);
+    case 12:
+      return raft::Forward{Number(0, kMax64), Bytes(), *rc::gen::arbitrary<bool>()};
+    case 13:
+      return raft::ForwardReply{
+          .number = Number(0, kMax64),
+          .position = {},
+          .lease = raft::LeaseReply{static_cast<std::uint8_t>(Number(0, 255)),
+                                    {static_cast<std::int64_t>(Number(0, kMax63))},
+                                    {Number(0, kMax63)},
+                                    {Number(0, kMax64)}}};
     default:
       return raft::Refused{*rc::gen::element(raft::Refused::Reason::kRemoved,
                                              raft::Refused::Reason::kOtherIncarnation,

@@ -106,6 +106,9 @@ class OutageChecker : public Checker {
     state_.leaderless = raft.leader() == NodeId() ? state_.leaderless + step : Duration();
     state_.stalled =
         state_.is_writing && raft.role() != Role::kLeader ? state_.stalled + step : Duration();
+    state_.behind = state_.is_writing && raft.durable_index() < judge_.canonical().last_index()
+                        ? state_.behind + step
+                        : Duration();
     // A credential check may take the request timeout, of seven election timeouts.
     state_.since_mark = state_.since_mark + step;
     if (state_.since_mark > interval * 16) {
@@ -125,6 +128,10 @@ class OutageChecker : public Checker {
       Fail("health-report", node, "has not logged that it has ",
            is_stalled ? "a stalled log" : "no leader");
     }
+    // While all disks pause, a member that has every committed entry serves as well as any other.
+    if (is_stalled && state_.behind <= raft.config().election_timeout * 2 + interval * 5) {
+      return;
+    }
     const RpcPort* const port =
         node.machine().world.calls.PortAt(node.addresses().client.ToString());
     const std::string method =
@@ -143,6 +150,7 @@ class OutageChecker : public Checker {
     Instant last_step;
     Duration leaderless = {};
     Duration stalled = {};
+    Duration behind = {};  // its disk lacks a committed entry
     SimTime mark = {};
     Duration since_mark = {};
     SimTime checked_until = {};  // the mark before

@@ -108,7 +108,7 @@ TEST_F(FullIndexTest, WritesWaitForHistoryToBeErased) {
   EXPECT_LE(cluster_.StatusOf(follower_).index_bytes, kShare);
 }
 
-TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForHistory) {
+TEST_F(FullIndexTest, ALeaseIsRevokedWhileWritesWaitForHistory) {
   FillTo(kShare * 3 / 4);
   cluster_.Call(leader_,
                 kv::Transact{.transaction = {{}, {kv::DeleteRange{{"k", "l"}, true}}, {}}});
@@ -119,11 +119,11 @@ TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForHistory) {
   const Index before = last();
   SubmitKeys(1);
   EXPECT_EQ(last(), before);
-  cluster_.Submit(leader_, kv::RenewLease{{1}});
+  cluster_.Submit(leader_, kv::RevokeLease{{1}});
   EXPECT_EQ(last(), before.Next());
 }
 
-TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForTheLastOfTheIndex) {
+TEST_F(FullIndexTest, ALeaseIsRevokedWhileWritesWaitForTheLastOfTheIndex) {
   FillTo(kShare - kShare / 8);
   cluster_.Isolate(leader_);  // so nothing is applied
   const auto last = [this] { return cluster_.replica(leader_).node().log().last_index(); };
@@ -132,11 +132,11 @@ TEST_F(FullIndexTest, ALeaseIsRenewedWhileWritesWaitForTheLastOfTheIndex) {
   SubmitKeys(300);
   cluster_.Submit(leader_, kv::GrantLease{.time_to_live = Seconds(10)});
   EXPECT_EQ(last().value, before.value + 1);
-  cluster_.Submit(leader_, kv::RenewLease{{1}});
+  cluster_.Submit(leader_, kv::RevokeLease{{1}});
   EXPECT_EQ(last().value, before.value + 2);
 }
 
-TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsRenewalsPass) {
+TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsOtherCommandsPass) {
   Replicas cluster(3, [](ReplicaConfig& config) {
     WithIncarnations(config);
     config.memory_bytes_max = 1 << 20;  // admits about 450 puts
@@ -156,7 +156,7 @@ TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsRenewalsPass) {
     return cluster.Submit(leader, kv::Transact{.transaction = puts}, Seconds(30));
   });
   EXPECT_EQ(last(), before + 3);
-  cluster.Submit(leader, kv::RenewLease{{1}});
+  cluster.Submit(leader, kv::RevokeLease{{1}});
   EXPECT_EQ(last(), before + 4);
   cluster.Heal();
   cluster.Run(Seconds(10));

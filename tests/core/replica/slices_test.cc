@@ -122,6 +122,8 @@ TEST_F(SlicesTest, ADeleteIsAtomicToReadsStatusAndWatches) {
 }
 
 TEST_F(SlicesTest, ARestartInTheMiddleOfAnEntryAppliesAllOfIt) {
+  leader().RequestCheckpoint(cluster_.now());
+  cluster_.Run(Milliseconds(20));
   Start(kv::RevokeLease{{1}});
   RunUntilMidEntry();
   leader().RequestCheckpoint(cluster_.now());

@@ -85,10 +85,10 @@ TEST_F(SlowCheckpointTest, LeasesAndReadsDoNotWait) {
 TEST_F(SlowCheckpointTest, LeasesThatWaitedForACommitDoNotWaitForTheCheckpoint) {
   for (const std::uint64_t receiver : {leader_, follower_}) {
     for (int i = 0; i < 600; ++i) {
-      cluster_.Submit(leader_, kv::RenewLease{{7}});
+      cluster_.Submit(leader_, kv::GrantLease{{}, Seconds(60)});
     }
     ASSERT_GT(cluster_.replica(leader_).GetSizes().held_commands, 0U);
-    const RequestId last = cluster_.Forward(receiver, kv::RenewLease{{7}}, Seconds(60));
+    const RequestId last = cluster_.Forward(receiver, kv::GrantLease{{}, Seconds(60)}, Seconds(60));
     cluster_.Run(Milliseconds(200));
     EXPECT_TRUE(HasSucceeded(last));
   }

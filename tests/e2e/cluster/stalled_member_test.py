@@ -1,10 +1,14 @@
 """A member whose disk stalls (injected by strace) reports the stall, and does not block the other members."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
+import pathlib
 import random
 import signal
+import subprocess
+import time
 
 import pytest
 
@@ -46,6 +50,28 @@ def slow_follower(cluster, delay, file):
         os.kill(strace, signal.SIGKILL)
 
 
+@contextlib.contextmanager
+def paused_disks(members, keep_busy):
+    """No sync of the members returns until the block ends. Yields a pool for calls that wait for one."""
+    tracers = [subprocess.Popen(['strace', '-qf', '-o', os.devnull, '-e', 'trace=fsync,fdatasync', '-e',
+                                 'inject=fsync,fdatasync:delay_enter=300s', '-p', str(member.proc_status('Pid'))])
+               for member in members]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        try:
+            for member in members:
+                wait('the tracer', lambda: keep_busy(member) and is_traced(member))
+            yield pool
+        finally:
+            for tracer in tracers:
+                tracer.kill()
+                tracer.wait()
+
+
+def is_traced(member):
+    threads = pathlib.Path(f'/proc/{member.proc_status("Pid")}/task').glob('*/status')
+    return all('TracerPid:\t0\n' not in status.read_text() for status in threads)
+
+
 def test_forwarded_writes_survive_a_stalled_checkpoint_of_the_leader(cluster):
     with slow_follower(cluster, *CHECKPOINT_STALL) as (member, _):
         wait('a transfer', lambda: cluster.leader() is member or cluster.ctl_json('leader', 'transfer', 1)['ok'])
@@ -59,14 +85,36 @@ def test_forwarded_writes_survive_a_stalled_checkpoint_of_the_leader(cluster):
 def test_follower_with_a_stalled_log_serves_only_serializable_reads(cluster):
     with slow_follower(cluster, *LOG_STALL) as (member, leader), member.watch('k', timeout=60) as watch:
         write(leader, 40)
-        # The renewal is in flight when the stall is detected, and must not wait for its own timeout.
-        assert STALLED in member.request('POST', '/v3/lease/keepalive', '{"ID":7}').body
         assert STALLED in watch.readline().decode()
+        assert STALLED in member.request('POST', '/v3/lease/keepalive', '{"ID":7}').body
         for path in ('kv/range', 'kv/put'):
             response = member.request('POST', f'/v3/{path}', json.dumps({'key': b64('k')}))
             assert response.status >= 400 and STALLED in response.body
         assert member.try_call('kv/range', {'key': b64('k'), 'serializable': True})['count'] == '1'
     member.wait_value('k', 'v')
+
+
+def test_leases_and_reads_outlast_a_pause_of_all_disks(cluster):
+    cluster.start().put('k', 'v')
+    members = [cluster[number] for number in (1, 2, 3)]
+    leader = cluster.leader()
+    ok(leader.try_call('lease/grant', {'ID': 7, 'TTL': 3}))
+    for member in members:
+        member.wait_value('k', 'v')
+        wait('the lease', lambda: member.try_call('lease/timetolive', {'ID': 7}).get('grantedTTL') == '3')
+
+    def renew(member):
+        return json.loads(member.request('POST', '/v3/lease/keepalive', '{"ID":7}').body)['result'].get('TTL')
+
+    with paused_disks(members, renew) as pool:
+        put = pool.submit(leader.try_put, 'k', 'late', timeout=60)
+        until = time.monotonic() + 5  # beyond the TTL and the stall timeout
+        while time.monotonic() < until:
+            for member in members:
+                assert (renew(member), member.get('k')) == ('3', 'v')
+            time.sleep(0.2)
+        assert not put.done(), 'the disks must have paused'
+    leader.wait_value('k', 'late')
 
 
 def test_follower_with_a_stalled_checkpoint_reports_it_and_cancels_watches(cluster):

@@ -118,7 +118,7 @@ FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_inter
 FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, request_bytes_max,
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
-       kept_reply_bytes_max, kept_replies_bytes_max, reply_bytes_max)
+       kept_reply_bytes_max, kept_replies_bytes_max, reply_bytes_max, renewal_window)
 FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max, revision_bytes_max,
        large_bytes, large_bytes_max, watches_max)
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
