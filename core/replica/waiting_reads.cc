@@ -90,11 +90,7 @@ kv::Task<> AddRenewals(const kv::Leases& leases, const RenewalTable& renewals, C
   for (kv::LeaseInfo& lease : result->leases) {
     co_await work.Pause();
     work.Spend(1);
-    kv::LeaseRow row = *leases.Find(lease.lease);
-    const ClusterTime renewed = std::max(known, renewals.ExpiryOf(row));
-    // This member's estimate of cluster time trails the leader's clock.
-    row.renewed = result->now;
-    lease.ends = std::max(lease.ends, std::min(renewed, kv::Leases::ExpiryOf(row).at));
+    lease.ends = std::max(known, renewals.ExpiryOf(*leases.Find(lease.lease)));
     sorted.emplace(kv::Leases::Expiry{lease.ends, lease.lease}, std::move(lease));
   }
   for (kv::LeaseInfo& lease : result->leases) {
@@ -534,7 +530,6 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->blocks_apply = awaited->was_preempted;
     running->result.revision = machine.revision();
     running->result.path = awaited->path;
-    running->result.now = now;
     if (awaited->read.auth && awaited->read.auth->kind == kv::AuthQuery::Kind::kRequireUser) {
       // The user's name, for a call that outlives its token.
       running->result.auth.names.emplace_back(

@@ -185,7 +185,9 @@ raft::Message SomeMessage() {
   const std::uint64_t digest = Number(0, std::numeric_limits<std::uint64_t>::max());
   const Origin origin{Number(0, kMax63)};
   const auto rules = static_cast<std::uint32_t>(Number(0, UINT32_MAX));
-  return {cluster, from, from.Next(), incarnation, term, body, {index, digest}, origin, rules};
+  const raft::ClockReading clock{{Number(0, term.value)}, {Number(0, kMax63)}};
+  return {cluster,         from,   from.Next(), incarnation, term, body,
+          {index, digest}, origin, rules,       clock};
 }
 
 RC_GTEST_PROP(CodecTest, DecodesWhatItEncoded, ()) {

@@ -55,7 +55,9 @@ absl::Status ServeTimeToLive(CallPtr& call, const pb::LeaseTimeToLiveRequest& re
       return;
     }
     const kv::LeaseInfo& lease = read.leases.front();
-    const std::uint64_t left = lease.ends.value - std::min(lease.ends, read.now).value;
+    // A follower's estimate of cluster time trails the leader's clock.
+    const std::uint64_t left = std::min(lease.ends.value - std::min(lease.ends, read.now).value,
+                                        static_cast<std::uint64_t>(lease.time_to_live.ns));
     response->set_ttl(static_cast<std::int64_t>(left / static_cast<std::uint64_t>(kSecond)));
     response->set_grantedttl(SecondsOf(lease.time_to_live));
     response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());

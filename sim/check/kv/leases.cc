@@ -204,6 +204,13 @@ class LatenessChecker : public Checker {
     if (const auto call = calls_[node.number()].extract(reply.id); !call.empty()) {
       ages_.erase(call.mapped());
     }
+    const auto* const read = std::get_if<ReadResult>(&reply.result);
+    if (read != nullptr && read->leases.size() == 1 && is_counting_ &&
+        read->path != ReadPath::kLocal &&
+        context_.fault_free.HasLasted(RestTime(context_.settings) + (node.now() - counted_),
+                                      node.now())) {
+      CheckRemainingTime(node, read->leases.front(), read->now);
+    }
   }
   // The network may have delayed or duplicated a keep-alive.
   void MessageArrives(const SimNode&, const raft::Message& message) override {
@@ -248,6 +255,7 @@ class LatenessChecker : public Checker {
     }
     const Duration rest = RestTime(context_.settings);
     const SimTime before = std::exchange(counted_, node.now());
+    is_counting_ = false;
     if (!context_.fault_free.HasLasted(rest + (node.now() - before), node.now()) ||
         before < elected_ + rest || !judge_.clocks().LeasesHold() ||
         !judge_.clocks().TimeGoesOn() || judge_.promises_are_void() ||
@@ -258,6 +266,7 @@ class LatenessChecker : public Checker {
       return;
     }
     EndElection(term_);
+    is_counting_ = true;
     has_restarted_ = false;
     configurations_ = judge_.configurations().size();
     Count(node, node.now() - before);
@@ -284,6 +293,7 @@ class LatenessChecker : public Checker {
     }
     term_ = std::max(term_, RaftOf(node).current_term());
     elected_ = node.now();
+    is_counting_ = false;
     overdue_since_ = SimTime::Never();
     is_changing_ = RaftOf(node).membership().index > RaftOf(node).commit_index();
   }
@@ -325,6 +335,25 @@ class LatenessChecker : public Checker {
     CheckOverdue(node, overdue);
   }
 
+  // A member's estimate of cluster time may trail by up to an election timeout.
+  void CheckRemainingTime(const SimNode& node, const kv::LeaseInfo& lease, ClusterTime now) const {
+    const auto age = ages_.find(lease.lease);
+    const auto& leases = reference().store().leases();
+    if (age == ages_.end() || lease.ends < now || !leases.contains(lease.lease) ||
+        leases.at(lease.lease).entry != age->second.entry) {
+      return;
+    }
+    const Duration used =
+        lease.time_to_live - Duration{static_cast<std::int64_t>(lease.ends.value - now.value)};
+    if (WithDrift(used + Microseconds(context_.settings.election_timeout_us), judge_.clocks()) <
+        age->second.ordinary) {
+      Fail<kAtResponse>("lease-expiry", node, "reported that ", LeaseName(lease.lease),
+                        " has used ", used.ns / kMillion,
+                        " ms of its TTL, but it has had no keep-alive for ",
+                        age->second.ordinary.ns / kMillion, " ms with a leader");
+    }
+  }
+
   // The leader may first have to apply what it had appended when the lease became overdue.
   void CheckOverdue(const SimNode& node, std::optional<LeaseId> overdue) {
     const Index applied = node.replica().machine().applied_index();
@@ -350,6 +379,7 @@ class LatenessChecker : public Checker {
   Term ended_;  // the last term whose election was judged
   SimTime elected_;
   SimTime counted_;
+  bool is_counting_ = false;
   // Since time last counted:
   bool has_restarted_ = true;
   std::size_t configurations_ = 0;

@@ -55,14 +55,12 @@ std::vector<kv::LeaseInfo> LeasesFor(const Read& read, const kv::Machine& machin
   return leases;
 }
 
-// Whether `returned` is `logged`, but for expiries that renewals in memory have postponed to at most a TTL from `now`.
-bool DifferOnlyByRenewals(std::vector<kv::LeaseInfo> returned, std::vector<kv::LeaseInfo> logged,
-                          ClusterTime now) {
+// Whether `returned` is `logged`, but for later expiries. leases.cc checks those.
+bool DifferOnlyByRenewals(std::vector<kv::LeaseInfo> returned, std::vector<kv::LeaseInfo> logged) {
   std::ranges::sort(returned, {}, &kv::LeaseInfo::lease);
   std::ranges::sort(logged, {}, &kv::LeaseInfo::lease);
-  return std::ranges::equal(returned, logged, [now](const kv::LeaseInfo& a, kv::LeaseInfo b) {
-    const ClusterTime latest{now.value + static_cast<std::uint64_t>(b.time_to_live.ns)};
-    b.ends = std::max(b.ends, std::min(a.ends, latest));
+  return std::ranges::equal(returned, logged, [](const kv::LeaseInfo& a, kv::LeaseInfo b) {
+    b.ends = std::max(b.ends, a.ends);
     return a == b;
   });
 }
@@ -268,7 +266,7 @@ class ReadChecker : public Checker {
     }
     const bool has_leases = machine.rules() < raft::kRulesWithRenewalsInMemory
                                 ? leases == LeasesFor(read, machine)
-                                : DifferOnlyByRenewals(leases, LeasesFor(read, machine), now);
+                                : DifferOnlyByRenewals(leases, LeasesFor(read, machine));
     if (!has_leases || !std::ranges::is_sorted(leases, by_expiry) ||
         (read.leases && leases.size() != machine.store().leases().size())) {
       FailResult(node, result,

@@ -13,6 +13,7 @@ import time
 import pytest
 
 from harness import SyscallFault, b64, ok, wait
+from optional_tools import require
 
 VALUE = random.Random(1).randbytes(100_000)
 PUTS = 200
@@ -53,6 +54,10 @@ def slow_follower(cluster, delay, file):
 @contextlib.contextmanager
 def paused_disks(members, keep_busy):
     """No sync of the members returns until the block ends. Yields a pool for calls that wait for one."""
+    require('strace')
+    scope = pathlib.Path('/proc/sys/kernel/yama/ptrace_scope')
+    if scope.exists() and scope.read_text().strip() != '0':
+        pytest.skip('Yama restricts tracing a running process')
     tracers = [subprocess.Popen(['strace', '-qf', '-o', os.devnull, '-e', 'trace=fsync,fdatasync', '-e',
                                  'inject=fsync,fdatasync:delay_enter=300s', '-p', str(member.proc_status('Pid'))])
                for member in members]
