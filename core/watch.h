@@ -101,7 +101,7 @@ struct WatchResponse {
 struct WatchLimits {
   // A stream gets no more events while this many bytes are undelivered.
   std::uint64_t unread_bytes_max = 2 << 20;
-  // Approximate limits for one response to a watch that is behind: the versions scanned, and the size of its events.
+  // Approximate limits for one response to a watch that is behind: the units of its search, and the size of its events.
   std::uint64_t versions_at_once = 4096;
   std::uint64_t event_bytes_max = 1 << 20;
   // A revision is sent whole. A watch that would have to load more values for one is canceled as compacted.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <iterator>
-#include <limits>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -222,11 +221,7 @@ Salvage::Result Salvage::Finish() const {
   Result result;
   result.losses.uncertain = uncertain_;
   for (const std::string_view key : keys) {
-    const std::vector<const kv::Version*> versions =
-        machine_.store()
-            .history()
-            .ChangesOf(key, Revision(), std::numeric_limits<std::size_t>::max())
-            .value_or(std::vector<const kv::Version*>());
+    const std::vector<const kv::Version*> versions = machine_.store().history().VersionsOf(key);
     // A history must have no gaps, and a recovery compacts it anyway.
     for (const kv::Version* version : versions) {
       const bool is_current = version == versions.back();

@@ -201,7 +201,7 @@ void Replica::Impl::ApplyCommitted() {
   proposed_.EraseUpTo(applied());
   replay_.Applied(machine_);  // has a restarted node regained the state that it served before?
 }
-// A lagging watch scans versions_at_once versions per response. Applying stays about that close, so that it catches up.
+// A lagging watch searches for versions_at_once units per response. Applying stays about that close, so that it catches up.
 bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
   const bool outruns_watch =
       awaited && !machine_.is_applying() &&

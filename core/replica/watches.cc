@@ -8,6 +8,7 @@
 #include <tuple>
 #include <utility>
 
+#include "core/kv/mvcc/change_finder.h"
 #include "core/kv/mvcc/versions.h"
 
 namespace lockstep {
@@ -28,13 +29,6 @@ std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
 
 bool PassesEventFilter(const Version& change, const CreateWatch& request) {
   return !(change.is_delete() ? request.without_deletes : request.without_puts);
-}
-
-bool IsInRange(std::string_view key, const kv::KeyRange& keys) {
-  if (keys.end.empty()) {
-    return key == keys.key;
-  }
-  return key >= keys.key && (keys.end == kv::kNoEnd || key < keys.end);
 }
 
 const Version* PreviousOf(const Version& change, const kv::History& history, bool with_previous) {
@@ -459,6 +453,7 @@ void Watches::MarkUnsynced(Watch& watch, Revision next) {
 void Watches::Installed(const kv::Machine& machine) {
   fan_out_.reset();
   AbortCatchUp();
+  change_index_ = {};
   if (machine.revision() <= synced_revision_) {
     return;
   }
@@ -476,6 +471,7 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
     return;
   }
   keeps_history_ = machine.store().history().keeps_history();
+  change_index_.Compact(machine.store().history().compacted());
   // Compaction is about to remove versions that the catch-up refers to.
   if (catch_up_ != nullptr && machine.store().history().compacted() != compacted_ &&
       machine.store().history().compacted() >= catch_up_->watch->next) {
@@ -676,39 +672,33 @@ void Watches::AbortCatchUp() {
 }
 
 kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job& job,
-                            std::vector<const Version*>* changes) const {
-  const kv::KeyRange& keys = watch.request.keys;
-  const std::optional<std::vector<const Version*>> of_key =
-      keys.end.empty() ? history.ChangesOf(keys.key, watch.next, limits_.versions_at_once)
-                       : std::nullopt;
-  std::size_t scanned = 0;
-  const auto next_of_key = [&] { return scanned < of_key->size() ? (*of_key)[scanned] : nullptr; };
+                            std::vector<const Version*>* changes) {
+  kv::ChangeFinder finder(history, watch.request.keys, watch.next, limits_.versions_at_once,
+                          &change_index_, &job.work);
   job.next = std::max(watch.next, job.work.revision().Next());
-  const Version* change = of_key                  ? next_of_key()
-                          : watch.next < job.next ? history.ChangeFrom({watch.next, 0})
-                                                  : nullptr;
   const std::uint64_t attainable = queue_.Attainable({});
   const std::uint64_t payload_max =
       ledger_.IsBorrowing(MemoryAccount::kEvents) ? ScarceBytesMax() : limits_.event_bytes_max;
   std::pair<std::uint64_t, std::uint64_t> earlier_bytes;  // payload and memory
   std::size_t earlier_changes = 0;                        // in revisions before `last`
   std::uint64_t missing = 0;                              // bytes to load for revision `last`
-  for (Revision last; change != nullptr && change->revision() <= job.work.revision();) {
-    const bool is_full = scanned >= limits_.versions_at_once || job.payload >= payload_max;
-    if (is_full && change->revision() != last) {
-      job.next = change->revision();
+  for (Revision last; !finder.is_done();) {
+    const bool is_full = finder.is_exhausted() || job.payload >= payload_max;
+    if (is_full && finder.revision() != last) {
+      job.next = finder.revision();
       break;
     }
     co_await job.work.Pause();
-    job.work.CountItem();
-    if (std::exchange(last, change->revision()) != change->revision()) {
+    if (std::exchange(last, finder.revision()) != finder.revision()) {
       earlier_changes = changes->size();
       earlier_bytes = {job.payload, job.memory};
       missing = 0;
     }
-    ++scanned;
-    job.firsts.Record(*change);
-    if (IsInRange(change->key->key(), keys) && PassesEventFilter(*change, watch.request)) {
+    const Version* const change = finder.Step();
+    if (change != nullptr) {
+      job.firsts.Record(*change);
+    }
+    if (change != nullptr && PassesEventFilter(*change, watch.request)) {
       const Version* const before =
           PreviousOf(job.firsts.Of(*change), history, watch.request.with_previous);
       changes->push_back(change);
@@ -726,7 +716,6 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
       job.next = last;
       break;
     }
-    change = of_key ? next_of_key() : Versions::Next(change);
   }
   co_return {};
 }

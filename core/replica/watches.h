@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/kv/mvcc/change_index.h"
 #include "core/kv/mvcc/range_index.h"
 #include "core/kv/mvcc/task.h"
 #include "core/memory/queue.h"
@@ -69,7 +70,8 @@ class Watches {
   // Whether a watch waits only because other streams have not delivered their large responses.
   bool has_starved_watch() const;
   std::size_t size() const { return watches_.size(); }
-  std::uint64_t bytes() const { return bytes_; }  // the memory of the watches, without their events
+  // The memory of the watches and of their index of the history, without their events.
+  std::uint64_t bytes() const { return bytes_ + change_index_.bytes(); }
   std::size_t stream_count() const;
 
  private:
@@ -138,7 +140,7 @@ class Watches {
   Watch* NextUnsynced();
   // Collects the changes for one response, in whole revisions from `watch.next` on. Sets `job.next`.
   kv::Task<> Collect(const Watch& watch, const kv::History& history, Job& job,
-                     std::vector<const kv::Version*>* changes) const;
+                     std::vector<const kv::Version*>* changes);
   kv::Task<> CatchUp(Watch& watch, const kv::Machine& machine, Job& job);
   // Cancels the catch-up in progress, and requeues its watch.
   void AbortCatchUp();
@@ -176,6 +178,7 @@ class Watches {
   // False while the cluster version is below raft::kRulesWithHistory. All watches then stay unsynced and get no events.
   bool keeps_history_ = false;
   std::deque<std::uint64_t> unsynced_;  // watches that can catch up, round-robin
+  kv::ChangeIndex change_index_;        // shared by their searches
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;

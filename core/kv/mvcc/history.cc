@@ -335,17 +335,28 @@ const Version* History::FindAt(std::string_view key, Revision revision) const {
 }
 
 const Version* History::OlderAt(const Version& later, Revision revision, Work& work) const {
-  const Version* version = &later;
-  while (version != nullptr && version->revision() > revision) {
+  const Version* const next = OldestFrom(later, revision.Next(), work);
+  return next == nullptr ? &later : next->older;
+}
+
+const Version* History::OldestFrom(const Version& later, Revision revision, Work& work) const {
+  const Version* oldest = nullptr;
+  for (const Version* version = &later; version != nullptr && version->revision() >= revision;
+       version = oldest->older) {
+    oldest = version;
     if (version->is_shortcut()) {
-      // The key's oldest shortcut after `revision`. It is not compacted, so First() finds it.
-      const auto oldest = shortcuts_.lower_bound({later.key->key(), revision.Next(), 0});
-      version = versions_.First(oldest->row_id);
+      // The key's oldest shortcut from `revision` on. It is not compacted, so First() finds it.
+      oldest = versions_.First(shortcuts_.lower_bound({later.key->key(), revision, 0})->row_id);
     }
-    version = version->older;
     work.Spend(1);
   }
-  return version;
+  return oldest;
+}
+
+std::size_t History::CountWithDeleted(const KeyRange& keys) const {
+  if (keys.end.empty()) return FindKey({keys.key}) == nullptr ? 0 : 1;
+  return tree_.Count(keys.key,
+                     keys.end == kNoEnd ? std::nullopt : std::optional<std::string_view>(keys.end));
 }
 
 Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work& work) const {
@@ -398,18 +409,15 @@ const Version* History::ChangeFrom(const RowId& id) const {
   return change;
 }
 
-std::optional<std::vector<const Version*>> History::ChangesOf(std::string_view key,
-                                                              Revision revision,
-                                                              std::size_t max) const {
-  std::vector<const Version*> changes;
+std::vector<const Version*> History::VersionsOf(std::string_view key) const {
+  std::vector<const Version*> versions;
   const Key* const found = FindKey({key});
-  for (const Version* version = found == nullptr ? nullptr : found->newest;
-       version != nullptr && version->revision() >= revision; version = version->older) {
-    if (changes.size() == max) return std::nullopt;
-    changes.push_back(version);
+  for (const Version* version = found == nullptr ? nullptr : found->newest; version != nullptr;
+       version = version->older) {
+    versions.push_back(version);
   }
-  std::reverse(changes.begin(), changes.end());
-  return changes;
+  std::reverse(versions.begin(), versions.end());
+  return versions;
 }
 
 // The result depends on the compacted revision, and not on the progress of the sweep.

@@ -96,8 +96,12 @@ class History {
   }
   // Returns the newest version from `later` back that is not after `revision`. It may be a delete, or null.
   const Version* OlderAt(const Version& later, Revision revision, Work& work) const;
+  // Returns the oldest version from `later` back that is not before `revision`, or null. REQUIRES: CanRead(revision).
+  const Version* OldestFrom(const Version& later, Revision revision, Work& work) const;
   // Returns an iterator over the keys from `key` on, including deleted ones that have history.
   auto KeysFrom(std::string_view key) const { return tree_.From(key); }
+  // Counts the keys that KeysFrom() has in the range, in logarithmic time.
+  std::size_t CountWithDeleted(const KeyRange& keys) const;
   // The number of keys that have ever been added to this index.
   std::size_t keys_created() const { return keys_created_; }
   // Changes whenever a version may have moved, or was erased other than by compaction.
@@ -119,9 +123,8 @@ class History {
 
   // Returns the first retained version at or after `id`, or null. Continue with Versions::Next().
   const Version* ChangeFrom(const RowId& id) const;
-  // Returns the key's versions from `revision` on, oldest first, or nullopt if there are more than `max`.
-  std::optional<std::vector<const Version*>> ChangesOf(std::string_view key, Revision revision,
-                                                       std::size_t max) const;
+  // Returns all versions of the key, oldest first.
+  std::vector<const Version*> VersionsOf(std::string_view key) const;
   // Returns the key's version before the revision of `change`. Returns null if the key did not exist, if that version
   // is compacted, or if the revision recreated the key.
   const Version* Before(const Version& change) const;

@@ -21,6 +21,8 @@ constexpr std::size_t kMarkBytes = 4096;
 // A segment with a smaller share of live bytes is worth defragmenting.
 constexpr std::size_t kSparsePercent = 60;
 
+constinit thread_local std::uint64_t versions_scanned = 0;
+
 }  // namespace
 
 Key* Key::Make(std::string_view bytes) {
@@ -228,7 +230,10 @@ Version* Versions::First(std::uint64_t row_id) {
   return nullptr;
 }
 
+std::uint64_t Versions::scanned() { return versions_scanned; }
+
 Version* Versions::Next(Version* version) {
+  ++versions_scanned;
   Segment* segment = SegmentOf(version);
   Version* next = FirstLiveFrom(segment, version->offset_ * kWord + version->slot_bytes());
   while (next == nullptr) {
@@ -237,6 +242,16 @@ Version* Versions::Next(Version* version) {
     next = FirstLiveFrom(segment, sizeof(Segment));
   }
   return next;
+}
+
+std::uint64_t Versions::SegmentNumber(const Version* member) { return SegmentOf(member)->number; }
+
+const Version* Versions::FirstOfSegment(const Version* member) {
+  return FirstLiveFrom(SegmentOf(member), sizeof(Segment));
+}
+
+const Version* Versions::AtOffset(const Version* member, Offset offset) {
+  return SegmentOf(member)->At(offset * kWord);
 }
 
 // Returns the first version at or after `offset` that is not erased.

@@ -159,6 +159,17 @@ class Versions {
   }
   static Version* Next(Version* version);
   static const Version* Next(const Version* version) { return Next(const_cast<Version*>(version)); }
+  // The calls of Next() on this thread. The simulator compares them with the work that a replica counts.
+  static std::uint64_t scanned();
+
+  // A version's position in its segment, which is more compact than a pointer. Until a version is moved, segment
+  // numbers and offsets ascend with the ID.
+  using Offset = std::uint16_t;
+  static Offset OffsetOf(const Version* version) { return static_cast<Offset>(version->offset_); }
+  // These take any version of the segment. Numbers start at 1.
+  static std::uint64_t SegmentNumber(const Version* member);
+  static const Version* FirstOfSegment(const Version* member);
+  static const Version* AtOffset(const Version* member, Offset offset);
 
   // Frees one sparse segment, or returns false if there is none. May move versions whose IDs are below `row_id`, which
   // First() and Next() then no longer find.

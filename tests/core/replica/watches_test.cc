@@ -199,7 +199,7 @@ TEST(WatchesTest, DoesNotWalkBackOverManyChangesOfOneKeyInOneRevision) {
   WatchedMachine w;
   w.Put("a", "right");
   w.Put("b", "wrong");
-  const CreateWatch all{.keys = {"a", "b"}, .start = {4}, .with_previous = true};
+  const CreateWatch all{.keys = {"a", "c"}, .start = {4}, .with_previous = true};
   CreateWatch deletes = all;
   deletes.without_puts = true;
   w.Send(all);
@@ -214,7 +214,7 @@ TEST(WatchesTest, DoesNotWalkBackOverManyChangesOfOneKeyInOneRevision) {
   kv::Version* const second = std::exchange(third->older, of_b);
 
   const std::string events =
-      " +a.4(right) +a.4(right) +a.4(right) +a.4(right) -a.4(right) +a.4 +a.4";
+      " +b.4(wrong) +a.4(right) +a.4(right) +a.4(right) +a.4(right) -a.4(right) +a.4 +a.4";
   EXPECT_EQ(w.Poll(), (Responses{"0:" + events, "1: -a.4(right)"}));
   w.Send(all);
   w.Send(deletes);
@@ -390,6 +390,97 @@ TEST(WatchesTest, ContinuesAcrossASnapshot) {
   EXPECT_EQ(w.Poll(), (Responses{"0: +a.3 +a.4 +a.5"}));
   w.Put("a");
   EXPECT_EQ(w.Poll(), (Responses{"0: +a.6"}));
+}
+
+// Many watches that resume behind the changes of other keys.
+class ResumedWatchesTest : public testing::Test {
+ protected:
+  static constexpr std::uint64_t kWatches = 500;
+  static constexpr std::uint64_t kChanges = 10'000;
+
+  void PutKeys(const std::string& prefix, std::uint64_t count) {
+    for (std::uint64_t i = 0; i < count; ++i) w_.Put(prefix + std::to_string(i));
+  }
+  // Runs the watches until they wait for their clients, who then read.
+  void Serve(Watches& watches) {
+    do {
+      watches.Proceed(w_.machine, w_.now);
+      const kv::Effort effort = watches.RenewSlices();
+      EXPECT_LT(effort.units, kSlice + 100);
+      units_ += effort.units;
+    } while (watches.next_deadline() != Instant::Never());
+    for (const WatchResponse& response : watches.TakeResponses()) {
+      if (const auto* batch = std::get_if<WatchEvents>(&response.said)) {
+        events_ += batch->events.size();
+      }
+      watches.Taken(response.stream, response.bytes);
+    }
+  }
+
+  static constexpr std::uint64_t kSlice = 1024;
+  WatchedMachine w_;
+  std::uint64_t units_ = 0;
+  std::uint64_t events_ = 0;
+};
+
+TEST_F(ResumedWatchesTest, SmallRangesCostTheirOwnChanges) {
+  PutKeys("other/", kChanges);
+  PutKeys("w/", kWatches);
+  Watches watches(Seconds(600), {}, {.slice = kSlice}, &w_.loads, &w_.ledger);
+  for (std::uint64_t i = 0; i < kWatches; ++i) {
+    const std::string key = "w/" + std::to_string(i);
+    watches.Request(kStream, CreateWatch{.keys = {key, key + "/"}, .start = {2}}, w_.machine,
+                    w_.now);
+  }
+  Serve(watches);
+  EXPECT_EQ(events_, kWatches);
+  EXPECT_LT(units_, 10 * kWatches);
+}
+
+TEST_F(ResumedWatchesTest, LargeRangesShareAScanAcrossStreamsAndTime) {
+  PutKeys("w/", kChanges);
+  const Revision start = w_.machine.revision();
+  PutKeys("other/", kChanges);
+  Watches watches(Seconds(600), {}, {.slice = kSlice}, &w_.loads, &w_.ledger);
+  for (std::uint64_t stream = 1; stream <= kWatches; ++stream) {
+    watches.Request({stream}, CreateWatch{.keys = {"w/", "w0"}, .start = start}, w_.machine,
+                    w_.now);
+    Serve(watches);
+    watches.End({stream});
+  }
+  EXPECT_EQ(events_, kWatches);
+  EXPECT_LT(units_, 30 * kChanges);
+
+  // The index counts as memory until a compaction or a snapshot drops it.
+  EXPECT_GT(watches.bytes(), 2 * kChanges);
+  w_.Apply(kv::Compact{{start.value + kChanges / 2}});
+  Serve(watches);
+  EXPECT_LT(watches.bytes(), 2 * kChanges);
+  watches.Installed(w_.machine);
+  EXPECT_EQ(watches.bytes(), 0U);
+}
+
+TEST_F(ResumedWatchesTest, SlowClientsThatKeepFallingBehindShareAScan) {
+  PutKeys("w/", kChanges / 2);
+  Watches watches(Seconds(600), {.unread_bytes_max = 1}, {.slice = kSlice}, &w_.loads, &w_.ledger);
+  for (std::uint64_t stream = 1; stream <= kWatches; ++stream) {
+    watches.Request({stream}, CreateWatch{.keys = {"w/", "w0"}}, w_.machine, w_.now);
+  }
+  constexpr std::uint64_t kRounds = 10;
+  for (std::uint64_t round = 0; round < kRounds; ++round) {
+    w_.Put("w/0");
+    watches.Proceed(w_.machine, w_.now);
+    while (watches.is_fanning_out()) {
+      units_ += watches.RenewSlices().units;
+      watches.Proceed(w_.machine, w_.now);
+    }
+    units_ += watches.RenewSlices().units;
+    PutKeys("other/", kChanges / kRounds);
+    Serve(watches);
+  }
+  for (std::uint64_t round = 0; round < kRounds; ++round) Serve(watches);
+  EXPECT_EQ(events_, kRounds * kWatches);
+  EXPECT_LT(units_, 60 * kChanges);
 }
 
 // One step of the property test: a transaction, after which the client may send requests and read its responses.
