@@ -134,6 +134,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddCommandCheckers();
   AddRefusalCheckers();
   AddWatchCheckers();
+  AddWatchCostCheckers();
   AddSessionCheckers();
   AddLeaseCheckers(judge);
   AddDigestCheckers();

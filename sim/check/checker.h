@@ -85,6 +85,7 @@ class Checkers {
   void AddCommandCheckers();
   void AddRefusalCheckers();
   void AddWatchCheckers();
+  void AddWatchCostCheckers();
   void AddSessionCheckers();
   void AddLeaseCheckers(Judge& judge);
   void AddDigestCheckers();

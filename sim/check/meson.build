@@ -10,6 +10,7 @@ sim_src += files(
   'kv/reads.cc',
   'kv/refusals.cc',
   'kv/sessions.cc',
+  'kv/watch_cost.cc',
   'kv/watch_responses.cc',
   'kv/watches.cc',
   'liveness/health.cc',

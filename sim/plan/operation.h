@@ -64,6 +64,7 @@ enum class ClientAction : std::uint8_t {
   kUsage,
   kLastingClient,
   kHeldLease,
+  kResumeWatches,
 };
 
 // A busy client queues the operation.

@@ -51,6 +51,8 @@ std::vector<ActionRow> ApiActions() {
              "Script: generated calls with a token, a certificate or no credentials."),
       script(ClientAction::kAlarm, "alarm", RaiseAlarm,
              "Script: raises an alarm, writes, and disarms it."),
+      script(ClientAction::kResumeWatches, "resume-watches", ResumeWatches,
+             "Script: makes many changes, and resumes many range watches from before them."),
       {.action = ClientAction::kStalledClient,
        .name = "stalled-client",
        .help =

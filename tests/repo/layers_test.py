@@ -140,6 +140,7 @@ NODE_IMPURE = re.compile(
 # Static state that no run can observe, and why.
 STATE_EXCEPTIONS = {
     'lockstep::current_buggifier': 'set by a simulated world for one event at a time',
+    'lockstep::kv::(anonymous namespace)::versions_scanned': 'only a checker reads it, as a difference within one step',
     'lockstep::sim::(anonymous namespace)::stack_pool': 'unused stacks of coroutines, as an allocator keeps memory',
     'lockstep::sim::HeapScope::current': "the allocator's hooks take no argument; set for one step at a time",
     'lockstep::sim::Heap::Blocks::instance': 'the same; exists only while a simulated process does',

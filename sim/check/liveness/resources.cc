@@ -442,10 +442,19 @@ class BoundedWorkChecker : public Checker {
       Fail("bounded-work", node, "left ", node.replica().machine().store().history().untaken_rows(),
            " rows to the next checkpoint, but must leave fewer than one slice of ", slice);
     }
+    CheckScans(node, units, applied + read + 2);  // a resumed entry or read may count no item
     CheckLeaderTimer(node, effects);
   }
 
-  void Started(const SimNode&) override { overdue_at_.reset(); }
+  void Started(const SimNode&) override {
+    overdue_at_.reset();
+    scanned_before_.reset();
+  }
+
+  // No other node runs between the inputs of a step and its effects.
+  void BeforeInput(const SimNode&, Instant) override {
+    scanned_before_ = scanned_before_.value_or(kv::Versions::scanned());
+  }
 
   // A checkpoint cannot begin in the middle of an entry, but must after it.
   void StepDone(const SimNode& node) override {
@@ -480,6 +489,19 @@ class BoundedWorkChecker : public Checker {
     }
   }
 
+  // A scan that a node does not count would escape all bounds on work. `commands` is the items of entries and reads.
+  void CheckScans(const SimNode& node, std::uint64_t units, std::uint64_t commands) {
+    constexpr std::uint64_t kScansPerCommand = 256;  // searches in kv::CountChanges
+    const std::uint64_t now = kv::Versions::scanned();
+    const std::uint64_t scanned = now - std::exchange(scanned_before_, {}).value_or(now);
+    // A checkpoint takes up to a slice of rows. The revision after one with a carry is found by a short scan.
+    if (scanned > 2 * units + node.config().slice_units + kScansPerCommand * commands &&
+        reference().store().changes().size() <= kv::kRowSubMax) {
+      Fail("bounded-work", node, "scanned ", scanned, " versions in one step, but counted only ",
+           units, " units of work");
+    }
+  }
+
   // A leader notices stalls and a lost quorum at its timer, so inputs must not postpone that.
   void CheckLeaderTimer(const SimNode& node, const Effects& effects) {
     const raft::Node& raft = RaftOf(node);
@@ -494,6 +516,7 @@ class BoundedWorkChecker : public Checker {
   }
 
   std::optional<Index> overdue_at_;
+  std::optional<std::uint64_t> scanned_before_;  // at the step's first input
   Instant deadline_;
   Instant timer_fired_;
 };

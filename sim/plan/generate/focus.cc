@@ -42,7 +42,11 @@ class Focus {
                                                     &Focus::ForgottenRenewals,
                                                     &Focus::AbandonedLeases,
                                                     &Focus::AllDisksPause};
-    (this->*kFocuses[random_.Below(std::size(kFocuses))])();
+    if (random_.Child(1).Chance(1, 16)) {
+      ResumedWatches();
+    } else {
+      (this->*kFocuses[random_.Below(std::size(kFocuses))])();
+    }
     if (!stays_idle_) {
       const std::int64_t phase = LivenessLoadBegins(settings_).ns / 1000 / timeout_ + 1;
       Load({Action::kPut, Action::kGet}, 3, phase, phase + 1);
@@ -130,6 +134,18 @@ class Focus {
     settings_.delay_tail_us = timeout_ / 10;
     Load({Action::kWatch, Action::kEtcdWatch, Action::kManyPuts}, 6, 3, 8);
     Load({Action::kEtcdKv, Action::kInspect, Action::kMixedTransaction, Action::kPut}, 60, 3, 12);
+  }
+
+  // Members' own limits include tiny segments, of which a short history then has many.
+  void ResumedWatches() {
+    settings_.own_limits = Pick(random_, {0, 2});
+    settings_.snapshot_part_bytes = 1 << 20;
+    Load({Action::kResumeWatches}, 3, 3, 20);
+    Load({Action::kPut}, 10);
+    if (random_.Chance(1, 2)) {
+      Load({Action::kCompact}, 3);
+      Repeat(kIsolate, 2, 2);
+    }
   }
 
   // The altered node may lead. While the third is down, no digest has a majority.

@@ -21,6 +21,8 @@ void ScanKeys(User& user);
 void WatchKeys(User& user);
 // Runs watches and resumes them at other members, until its process is killed.
 void WatchUntilKilled(User& user);
+// Makes many changes, and then watches many ranges from earlier revisions, on several streams of one member.
+void ResumeWatches(User& user);
 // Keeps many calls open on one connection and reads no response, until its process is killed.
 void RunStalledClient(User& user);
 // Makes one call of the Lease, Lock or Election service that does not wait.

@@ -61,9 +61,10 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
 // Sends requests on one watch stream, and checks the responses.
 class WatchStream {
  public:
-  explicit WatchStream(User& user)
+  explicit WatchStream(User& user) : WatchStream(user, user.DrawMember()) {}
+  WatchStream(User& user, NodeId member)
       : user_(user),
-        start_(user.Begin(user.DrawMember())),
+        start_(user.Begin(member)),
         stream_(user.Open(start_.member, "/etcdserverpb.Watch/Watch")) {}
 
   void Run() {
@@ -84,6 +85,18 @@ class WatchStream {
     if (!stream_->status().has_value() && user_.MustProgress(start_)) {
       Drain();
     }
+    CheckEnding();
+  }
+
+  void Create(const pb::WatchCreateRequest& create) {
+    pb::WatchRequest request;
+    *request.mutable_create_request() = create;
+    Send(request);
+  }
+
+  // Reads until the watches have caught up.
+  void CatchUp() {
+    Drain();
     CheckEnding();
   }
 
@@ -172,12 +185,6 @@ class WatchStream {
     if (const auto found = watches_.find(id); found != watches_.end()) {
       found->second.is_cancelled = true;
     }
-  }
-
-  void Create(const pb::WatchCreateRequest& create) {
-    pb::WatchRequest request;
-    *request.mutable_create_request() = create;
-    Send(request);
   }
 
   void Cancel(std::int64_t id) {
@@ -495,6 +502,41 @@ void CheckWithUnreadLists(User& user) {
   }
 }
 
+// The keys of ResumeWatches() are w/GROUP/NUMBER. Group 0 has most of the changes.
+constexpr std::uint64_t kWatchedGroups = 40;
+
+std::string GroupPrefix(std::uint64_t group) { return absl::StrCat("w/", 100 + group, "/"); }
+
+pb::TxnRequest ChangesOfGroups(User& user) {
+  pb::TxnRequest txn;
+  if (user.OneIn(5)) {
+    const std::uint64_t group = user.random.Below(kWatchedGroups);
+    pb::DeleteRangeRequest& range = *txn.add_success()->mutable_request_delete_range();
+    range.set_key(GroupPrefix(group));
+    range.set_range_end(GroupPrefix(group + 1 + user.random.Below(4)));
+    return txn;
+  }
+  for (std::uint64_t number = user.random.Below(100); txn.success_size() < 100; ++number) {
+    pb::PutRequest& put = *txn.add_success()->mutable_request_put();
+    put.set_key(
+        absl::StrCat(GroupPrefix(user.OneIn(10) ? user.random.Below(kWatchedGroups) : 0), number));
+    put.set_value(absl::StrCat(user.UniqueLease()));
+  }
+  return txn;
+}
+
+// Most ranges are quiet, and overlap with others.
+pb::WatchCreateRequest WatchOfGroups(User& user, Revision first, Revision last) {
+  auto watch = Generate<pb::WatchCreateRequest>(user);
+  const std::uint64_t group = user.OneIn(100) ? 0 : 1 + user.random.Below(kWatchedGroups);
+  watch.set_key(GroupPrefix(group));
+  watch.set_range_end(GroupPrefix(group + (user.OneIn(8) ? 1 + user.random.Below(10) : 1)));
+  watch.clear_watch_id();
+  watch.set_start_revision(static_cast<std::int64_t>(
+      first.value + (user.OneIn(4) ? user.random.Below(last.value - first.value + 1) : 0)));
+  return watch;
+}
+
 }  // namespace
 
 KeyChange KeyChangeOf(const mvccpb::Event& event) {
@@ -504,6 +546,29 @@ KeyChange KeyChangeOf(const mvccpb::Event& event) {
 }
 
 void WatchKeys(User& user) { WatchStream(user).Run(); }
+
+void ResumeWatches(User& user) {
+  const NodeId member = user.DrawMember();
+  const Revision first = user.store().revision();
+  for (std::int64_t left = Pick(user.random, {3, 10, 20}); left > 0; --left) {
+    const pb::TxnRequest txn = ChangesOfGroups(user);
+    const auto called = user.Call<pb::TxnResponse>(member, "/etcdserverpb.KV/Txn", txn);
+    if (!called.ok()) {
+      user.CheckUnavailable(called, txn);
+      break;
+    }
+  }
+  std::deque<WatchStream> streams;
+  for (std::int64_t left = Pick(user.random, {2, 10}); left > 0; --left) {
+    WatchStream& stream = streams.emplace_back(user, member);
+    for (int i = 0; i < 20; ++i) {
+      stream.Create(WatchOfGroups(user, first, user.store().revision()));
+    }
+  }
+  for (; !streams.empty(); streams.pop_front()) {
+    streams.front().CatchUp();
+  }
+}
 
 void WatchUntilKilled(User& user) {
   user.key_prefix = user.OneIn(2) ? 'k' : 's';

@@ -186,6 +186,25 @@ TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
   EXPECT_VERDICT(Inject(follower_, &NodeListener::EffectsTaken, effects), "bounded-work: ");
 }
 
+TEST_F(CheckersTest, FindsAScanThatIsNotCounted) {
+  const SimNode& node = world_.node(follower_);
+  Inject(follower_, &NodeListener::BeforeInput, node.LocalTime());
+  const kv::Version* const change = node.replica().machine().store().history().ChangeFrom({{2}, 0});
+  for (std::uint64_t i = 0; i < node.config().slice_units + 1000; ++i) {
+    kv::Versions::Next(change);
+  }
+  Effects effects;
+  effects.deadline = node.driver().replica_deadline();
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::EffectsTaken, effects), "but counted only 0");
+}
+
+TEST_F(CheckersTest, FindsWorkForWatchesThatNoChangeJustifies) {
+  Effects effects;
+  effects.deadline = world_.node(follower_).driver().replica_deadline();
+  effects.work.watched = 100;
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::EffectsTaken, effects), "watch-cost: ");
+}
+
 TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
   RunUntilAppend();
   const auto list = [this] {
