@@ -10,6 +10,7 @@
 
 #include "core/kv/mvcc/change_finder.h"
 #include "core/kv/mvcc/versions.h"
+#include "core/replica/watch_events.h"
 
 namespace lockstep {
 namespace {
@@ -17,7 +18,6 @@ namespace {
 using kv::Version;
 using kv::Versions;
 
-constexpr std::uint64_t kResponseOverheadBytes = 64;
 constexpr std::size_t kWatchesOfStreamMax = 200'000;
 constexpr std::uint64_t kWatchBytes = 1024;
 
@@ -25,84 +25,6 @@ constexpr std::uint64_t kWatchBytes = 1024;
 std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
   return std::max<std::uint64_t>(kWatchBytes,
                                  kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()));
-}
-
-bool PassesEventFilter(const Version& change, const CreateWatch& request) {
-  return !(change.is_delete() ? request.without_deletes : request.without_puts);
-}
-
-const Version* PreviousOf(const Version& change, const kv::History& history, bool with_previous) {
-  return with_previous ? history.Before(change) : nullptr;
-}
-
-// A revision may change one key many times. All those changes have the same previous version, and
-// History::Before() finds it in one step only from the first of them.
-class FirstChanges {
- public:
-  // Must be called for all changes of a key in a revision, in their order.
-  void Record(const Version& change) {
-    if (IsRepeated(change)) {
-      firsts_.try_emplace({change.revision(), change.key->key()}, change.older);
-    }
-  }
-
-  // The earliest change with the same previous version. REQUIRES: `change` was noted.
-  const Version& Of(const Version& change) const {
-    // A key that the revision has recreated has no previous version.
-    const bool is_created = change.create_revision() == change.revision();
-    return IsRepeated(change) && !is_created ? *firsts_.at({change.revision(), change.key->key()})
-                                             : change;
-  }
-
- private:
-  static bool IsRepeated(const Version& change) {
-    return change.older != nullptr && change.older->revision() == change.revision();
-  }
-
-  // The previous versions are not stored: they may be older than the compacted revision, and move during a pause.
-  std::map<std::pair<Revision, std::string_view>, const Version*> firsts_;
-};
-
-// Returns the size of the event's values that are not in memory.
-std::uint64_t MissingBytesOf(const Version& change, const Version* before) {
-  return (change.has_value() ? 0 : change.value_size()) +
-         (before == nullptr || before->has_value() ? 0 : before->value_size());
-}
-
-// Returns the size of the event's values that must be decompressed.
-std::uint64_t CompressedBytesOf(const Version& change, const Version* before) {
-  return (change.is_compressed() ? change.value_size() : 0) +
-         (before != nullptr && before->is_compressed() ? before->value_size() : 0);
-}
-
-// The event's values are set after Work::Load().
-std::shared_ptr<const WatchEvent> EventOf(const Version& change, const Version* before,
-                                          kv::Work& work) {
-  work.Spend(1);
-  auto event = std::make_shared<WatchEvent>();
-  event->is_delete = change.is_delete();
-  if (event->is_delete) {
-    event->key_value.key = change.key->key();
-    event->key_value.mod_revision = change.revision();
-  } else {
-    work.Fill(change, &event->key_value);
-  }
-  if (before != nullptr) {
-    work.Fill(*before, &event->previous.emplace());
-  }
-  return event;
-}
-
-std::uint64_t EventBytesOf(const Version& change, const Version* before) {
-  const std::uint64_t key_bytes = change.key->key().size();
-  return kResponseOverheadBytes + key_bytes + change.value_size() +
-         (before == nullptr ? 0 : key_bytes + before->value_size());
-}
-
-std::uint64_t EventMemoryOf(const Version& change, const Version* before,
-                            const CreateWatch& request) {
-  return (request.is_buffered ? 3 : 1) * EventBytesOf(change, before) +
-         kv::kKeyValueMemoryBytes * (before == nullptr ? 1 : 2);
 }
 
 }  // namespace
