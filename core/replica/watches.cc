@@ -31,6 +31,7 @@ std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
 
 // The events for one response of one watch.
 struct Watches::EventBatch {
+  Watch* watch = nullptr;
   Revision first;
   std::vector<std::shared_ptr<const WatchEvent>> events;
   std::uint64_t payload = 0;
@@ -51,6 +52,7 @@ struct Watches::Job {
   kv::Task<> task;
   Instant now;
   FirstChanges firsts;
+  std::vector<std::unique_ptr<Watch>> erased;  // during the pauses of a fan-out
   Watch* watch = nullptr;
   Revision next;              // the first revision that is left for the watch's next response
   std::uint64_t payload = 0;  // of the events before it
@@ -247,7 +249,11 @@ void Watches::Erase(Watch& watch) {
   ReleaseTicket(watch);
   bytes_ -= MemoryOfWatch(watch.request.keys);
   watch.stream->watches.erase(watch.id);
-  watches_.erase(watch.number);
+  auto erased = watches_.extract(watch.number);
+  if (fan_out_ != nullptr) {
+    watch.state = Watch::State::kErased;
+    fan_out_->erased.push_back(std::move(erased.mapped()));
+  }
 }
 
 void Watches::SendProgressIfSynced(Stream& stream, Revision revision) {
@@ -350,7 +356,7 @@ void Watches::AddToIndex(Watch& watch) {
   awaiting_values_.erase(watch.number);
   const kv::KeyRange& keys = watch.request.keys;
   if (keys.end.empty()) {
-    by_key_.emplace(std::pair(keys.key, watch.number), &watch);
+    by_key_.insert({{keys.key, watch.number}, &watch});
   } else {
     by_range_.Insert(keys, watch.number, &watch);
   }
@@ -359,7 +365,7 @@ void Watches::AddToIndex(Watch& watch) {
 void Watches::RemoveFromIndex(Watch& watch) {
   const kv::KeyRange& keys = watch.request.keys;
   if (keys.end.empty()) {
-    by_key_.erase(std::pair(keys.key, watch.number));
+    by_key_.erase({keys.key, watch.number});
   } else {
     by_range_.Erase(keys, watch.number);
   }
@@ -373,7 +379,11 @@ void Watches::MarkUnsynced(Watch& watch, Revision next) {
 }
 
 void Watches::Installed(const kv::Machine& machine) {
-  fan_out_.reset();
+  if (std::exchange(fan_out_, nullptr) != nullptr) {
+    for (const auto& [number, watch] : watches_) {
+      watch->batch = nullptr;
+    }
+  }
   AbortCatchUp();
   change_index_ = {};
   if (machine.revision() <= synced_revision_) {
@@ -446,11 +456,11 @@ bool Watches::FanOut(const kv::Machine& machine, Instant now) {
   return true;
 }
 
-// Watches may be created and canceled during a pause, so the task keeps only their numbers.
+// Watches may be created and canceled during a pause, but none is freed before the job ends.
 kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
   kv::Work& work = job.work;
   std::map<std::uint64_t, EventBatch> batches;  // by watch number
-  std::vector<std::uint64_t> matching;
+  std::vector<Watch*> matching;
   std::uint64_t pointer_bytes = 0;  // all watches share the events, but each has its own list
   // Each stream encodes its own copy.
   std::uint64_t available = AvailableMemory();
@@ -461,41 +471,41 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
     work.CountItem();
     job.firsts.Record(*change);
     matching.clear();
-    const auto add = [&](const Watch* watch) {
+    const auto add = [&](Watch* watch) {
       if (change->revision() >= watch->next && PassesEventFilter(*change, watch->request)) {
-        matching.push_back(watch->number);
+        matching.push_back(watch);
       }
     };
     const std::string_view key = change->key->key();
-    if (!by_key_.empty()) {
-      for (auto at = by_key_.lower_bound(std::pair(std::string(key), std::uint64_t{0}));
-           at != by_key_.end() && at->first.first == key; ++at) {
-        add(at->second);
-      }
+    for (auto at = by_key_.lower_bound({key, 0}); at != by_key_.end() && at->first.first == key;
+         ++at) {
+      add(at->second);
     }
     by_range_.ForEach(key, add);
 
     std::shared_ptr<const WatchEvent> plain;
     std::shared_ptr<const WatchEvent> with_previous;
-    for (const std::uint64_t number : matching) {
+    for (Watch* const watch : matching) {
       co_await work.Pause();
       work.CountItem();
-      const auto watch = watches_.find(number);
-      if (watch == watches_.end()) {
+      if (watch->state == Watch::State::kErased) {
         continue;
       }
-      const bool wants_previous = watch->second->request.with_previous;
-      EventBatch& batch =
-          batches.try_emplace(number, EventBatch{change->revision(), {}}).first->second;
+      if (watch->batch == nullptr) {
+        watch->batch = &batches.emplace(watch->number, EventBatch{watch, change->revision(), {}})
+                            .first->second;
+      }
+      EventBatch& batch = *watch->batch;
+      const bool wants_previous = watch->request.with_previous;
       const Version* const before = PreviousOf(job.firsts.Of(*change), history, wants_previous);
-      const std::uint64_t memory = EventMemoryOf(*change, before, watch->second->request);
+      const std::uint64_t memory = EventMemoryOf(*change, before, watch->request);
       batch.lacks_values =
           batch.lacks_values || MissingBytesOf(*change, before) > 0 || memory > available ||
           (batch.payload > limits_.large_bytes && CompressedBytesOf(*change, before) > 0);
       batch.falls_behind =
           batch.falls_behind || batch.lacks_values ||
           (batch.payload > limits_.large_bytes && pointer_bytes > limits_.large_bytes_max) ||
-          IsFull(*watch->second->stream);
+          IsFull(*watch->stream);
       if (!batch.falls_behind) {
         auto& event = wants_previous ? with_previous : plain;
         if (event == nullptr) {
@@ -512,8 +522,9 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
   for (; !batches.empty(); batches.erase(batches.begin())) {
     co_await work.Pause();
     work.CountItem();
-    if (const auto watch = watches_.find(batches.begin()->first); watch != watches_.end()) {
-      SendEvents(*watch->second, batches.begin()->second, job);
+    if (EventBatch& batch = batches.begin()->second; batch.watch->state != Watch::State::kErased) {
+      batch.watch->batch = nullptr;
+      SendEvents(*batch.watch, batch, job);
     }
   }
   co_return {};

@@ -15,7 +15,7 @@
 #include <memory>
 #include <optional>
 #include <set>
-#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -75,6 +75,7 @@ class Watches {
   std::size_t stream_count() const;
 
  private:
+  struct EventBatch;
   struct Stream;
   struct Watch {
     std::uint64_t number = 0;  // unique across streams
@@ -82,14 +83,16 @@ class Watches {
     WatchId id = 0;
     CreateWatch request;
     enum class State : std::uint8_t {
-      kSynced,    // has sent all events up to synced_revision_
-      kUnsynced,  // must read the history from `next` on
-      kCompacted  // the history it needs is compacted
+      kSynced,     // has sent all events up to synced_revision_
+      kUnsynced,   // must read the history from `next` on
+      kCompacted,  // the history it needs is compacted
+      kErased      // a paused fan-out may still point to it
     } state = State::kSynced;
     Revision next;             // the first revision that is left to send
     Revision resume_revision;  // where the client would resume
     Instant last_response_at;
-    RequestId ticket;  // in queue_, for its next response; 0: none
+    RequestId ticket;             // in queue_, for its next response; 0: none
+    EventBatch* batch = nullptr;  // its events in the fan-out in progress
   };
   struct Stream {
     WatchStreamId id;
@@ -101,7 +104,6 @@ class Watches {
     std::uint64_t unread_bytes = 0;       // sent, but not yet delivered
     std::vector<std::uint64_t> waiting;   // unsynced watches that wait for capacity
   };
-  struct EventBatch;
   struct Job;
 
   void Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine, Instant now);
@@ -170,8 +172,8 @@ class Watches {
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;
 
-  // The synced watches, by key and by range.
-  std::map<std::pair<std::string, std::uint64_t>, Watch*, std::less<>> by_key_;
+  // The synced watches, by key and by range. Their requests hold the keys.
+  std::map<std::pair<std::string_view, std::uint64_t>, Watch*> by_key_;
   kv::RangeIndex<Watch> by_range_;
   Revision synced_revision_;  // all synced watches have sent the events up to here
 

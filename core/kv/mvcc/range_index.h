@@ -39,7 +39,7 @@ class RangeIndex {
   // Calls `visit` with the owner of each range that contains the key, in order of (start, number).
   template <class Visit>
   void ForEach(std::string_view key, const Visit& visit) const {
-    ForEach(root_.get(), key, visit);
+    ForEach(root_.get(), key, /*is_started=*/false, visit);
   }
 
   bool empty() const { return root_ == nullptr; }
@@ -116,13 +116,20 @@ class RangeIndex {
     return std::move(upper);
   }
 
+  // `is_started` means that no range of the subtree starts after the key. Comparisons are most of the cost.
   template <class Visit>
-  static void ForEach(const Node* node, std::string_view key, const Visit& visit) {
-    if (node == nullptr || (node->max_end != kNoEnd && node->max_end <= key)) return;
-    ForEach(node->left.get(), key, visit);
-    if (node->range.key > key) return;
-    if (node->range.end == kNoEnd || node->range.end > key) visit(node->owner);
-    ForEach(node->right.get(), key, visit);
+  static void ForEach(const Node* node, std::string_view key, bool is_started, const Visit& visit) {
+    const auto is_below = [key](std::string_view end) { return end == kNoEnd || key < end; };
+    while (node != nullptr) {
+      if (!is_started && node->range.key > key) {
+        node = node->left.get();
+        continue;
+      }
+      if (!is_below(node->max_end)) return;
+      ForEach(node->left.get(), key, /*is_started=*/true, visit);
+      if (is_below(node->range.end)) visit(node->owner);
+      node = node->right.get();
+    }
   }
 
   Link root_;

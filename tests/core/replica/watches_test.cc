@@ -392,6 +392,32 @@ TEST(WatchesTest, ContinuesAcrossASnapshot) {
   EXPECT_EQ(w.Poll(), (Responses{"0: +a.6"}));
 }
 
+TEST(WatchesTest, WatchesMayEndAtAnyPauseOfAFanOut) {
+  for (int pauses = 0; pauses <= 10; ++pauses) {
+    WatchedMachine w;
+    Watches watches(Seconds(600), {}, {.slice = 1}, &w.loads, &w.ledger);
+    for (std::uint64_t stream = 1; stream <= 3; ++stream) {
+      watches.Request({stream}, CreateWatch{.keys = {"a"}}, w.machine, w.now);
+    }
+    w.Put("a");
+    w.Put("a");
+    const auto step = [&] {
+      watches.RenewSlices();
+      watches.Proceed(w.machine, w.now);
+    };
+    for (int i = 0; i < pauses; ++i) step();
+    watches.TakeResponses();
+    watches.End({2});
+    for (step(); watches.is_fanning_out();) step();
+    std::map<std::uint64_t, std::size_t> events;
+    for (const WatchResponse& response : watches.TakeResponses()) {
+      events[response.stream.value] += std::get<WatchEvents>(response.said).events.size();
+    }
+    EXPECT_FALSE(events.contains(2)) << pauses;
+    EXPECT_EQ(events[3], 2U) << pauses;
+  }
+}
+
 // Many watches that resume behind the changes of other keys.
 class ResumedWatchesTest : public testing::Test {
  protected:
