@@ -113,7 +113,8 @@ void Encode(const raft::ReadIndexReply& body, v1::PeerMessage* message) {
 void Encode(const raft::Forward& body, v1::PeerMessage* message) {
   message->mutable_forward()->set_number(body.number);
   message->mutable_forward()->set_command(body.command.view().data(), body.command.size());
-  message->mutable_forward()->set_is_query(body.is_query);
+  message->mutable_forward()->set_is_query(body.query.has_value());
+  message->mutable_forward()->set_queried_lease(body.query.value_or(LeaseId()).value);
 }
 
 void Encode(const raft::ForwardReply& body, v1::PeerMessage* message) {
@@ -443,9 +444,10 @@ absl::StatusOr<raft::Body> DecodeBody(v1::PeerMessage* message, Term term) {
     case v1::PeerMessage::kRefused:
       return Decode(message->refused());
     case v1::PeerMessage::kForward:
-      return raft::Forward{message->forward().number(),
-                           std::move(*message->mutable_forward()->mutable_command()),
-                           message->forward().is_query()};
+      return raft::Forward{
+          message->forward().number(), std::move(*message->mutable_forward()->mutable_command()),
+          message->forward().is_query() ? std::optional(LeaseId{message->forward().queried_lease()})
+                                        : std::nullopt};
     case v1::PeerMessage::kRenewalsRequest: {
       const v1::RenewalsRequest& body = message->renewals_request();
       return raft::RenewalsRequest{

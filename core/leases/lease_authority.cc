@@ -12,6 +12,8 @@ namespace {
 
 // The leases in one entry, and so the work of one step.
 constexpr std::size_t kLeasesAtOnce = 1024;
+// Expiries in flight. They must not crowd out the clients' writes.
+constexpr std::size_t kExpiryEntriesMax = 32;
 // An idle leader looks for expired leases at most this often, so that leases that expire together share an entry.
 constexpr Duration kExpiryInterval = Milliseconds(100);
 
@@ -72,6 +74,10 @@ void LeaseAuthority::Proceed(raft::Node& node, const kv::Machine& machine) {
     table.Extend(node.cluster_time());
   }
   if (MayDecide(node, machine)) {
+    std::deque<Expiring>& expiring = leading_->expiring;
+    while (!expiring.empty() && expiring.front().index <= machine.applied_index()) {
+      expiring.pop_front();
+    }
     DecideCalls(node, machine);  // first, since a keep-alive that has waited may save its lease
     ExpireLeases(node, machine);
     LogIfDue(node, machine);
@@ -122,8 +128,9 @@ void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine&
   }
   const ClusterTime now = table.Extend(node.cluster_time());
   if (!error && !call.is_query) {
-    const bool is_expiring = machine.applied_index() < leading.expiring_index &&
-                             std::ranges::binary_search(leading.expiring, call.lease);
+    const bool is_expiring = std::ranges::any_of(leading.expiring, [&call](const Expiring& entry) {
+      return std::ranges::binary_search(entry.leases, call.lease);
+    });
     if (is_expiring || (now > table.WindowEndOf(*row) && !call.is_logged)) {
       call.is_logged = !is_expiring && Propose(kv::RenewLease{call.lease}, node);
       leading.deferred.push_back({.call = std::move(call), .index = node.log().last_index()});
@@ -132,7 +139,10 @@ void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine&
     // If its own entry took longer than the window, that entry has the renewal.
     if (now <= table.WindowEndOf(*row)) {
       table.Add({call.lease, now});
-      leading.next_logging = std::min(leading.next_logging, node.now() + table.window() / 2);
+      const Duration age{static_cast<std::int64_t>(now.value - row->renewed.value)};
+      leading.next_logging =
+          std::min(leading.next_logging,
+                   std::max(node.now() + (table.window() / 2 - age), leading.earliest_logging));
     }
   }
   call.reply = error ? raft::LeaseReply{.error = static_cast<std::uint8_t>(*error)}
@@ -182,6 +192,7 @@ void LeaseAuthority::LogIfDue(raft::Node& node, const kv::Machine& machine) {
   if (!leading.logging && (node.now() >= leading.next_logging || is_bloated)) {
     leading.logging = Logging{.until = table.until()};
     leading.next_logging = Instant::Never();
+    leading.earliest_logging = node.now() + table.window() / 10;
   }
   if (leading.logging && ContinueLogging(node, machine)) {
     table.SetLoggedUntil(leading.logging->until);
@@ -192,12 +203,14 @@ void LeaseAuthority::LogIfDue(raft::Node& node, const kv::Machine& machine) {
 
 void LeaseAuthority::ExpireLeases(raft::Node& node, const kv::Machine& machine) {
   Leading& leading = *leading_;
-  if (machine.applied_index() < leading.expiring_index || node.now() < leading.retry_at) {
+  if (leading.expiring.size() == kExpiryEntriesMax || node.now() < leading.retry_at) {
     return;
   }
   // An entry that is not applied may grant or renew a lease, and keep-alives may wait behind it.
+  const bool is_idle = machine.applied_index() == node.log().last_index();
   const ClusterTime now =
-      machine.applied_index() == node.log().last_index() ? node.cluster_time() : machine.time();
+      std::max(leading.expires_until, is_idle ? node.cluster_time() : machine.time());
+  leading.expires_until = now;
   const kv::Leases& leases = machine.store().leases();
   std::vector<LeaseId> expired = leading.expiries.TakeExpired(leases, table(), now, LeasesAtOnce());
   leading.has_more_expiries = leading.expiries.Next(leases).value_or(now.Next()) <= now;
@@ -212,8 +225,7 @@ void LeaseAuthority::ExpireLeases(raft::Node& node, const kv::Machine& machine) 
     return;
   }
   std::ranges::sort(expired);
-  leading.expiring = std::move(expired);
-  leading.expiring_index = node.log().last_index();
+  leading.expiring.push_back({node.log().last_index(), std::move(expired)});
 }
 
 bool LeaseAuthority::Propose(const kv::Command& command, raft::Node& node) {
@@ -242,7 +254,7 @@ Instant LeaseAuthority::NextProposal(const raft::Node& node, const kv::Machine& 
   Instant deadline = !leading.logging               ? leading.next_logging
                      : leading.logging->is_proposed ? Instant::Never()
                                                     : node.now();
-  if (leading.is_serving && machine.applied_index() >= leading.expiring_index) {
+  if (leading.is_serving && leading.expiring.size() < kExpiryEntriesMax) {
     const std::optional<ClusterTime> next = leading.expiries.Next(machine.store().leases());
     if (leading.has_more_expiries) {
       deadline = node.now();

@@ -77,6 +77,11 @@ class LeaseAuthority {
     bool is_proposed = false;
     Index last = {};  // the last entry so far
   };
+  // A kv::ExpireLeases that is not applied yet.
+  struct Expiring {
+    Index index;
+    std::vector<LeaseId> leases;  // sorted
+  };
   struct Leading {
     Term term;
     std::optional<ClusterTime> unknown_until = {};  // once the voters' tables are collected
@@ -85,10 +90,11 @@ class LeaseAuthority {
     std::deque<WaitingCall> deferred = {};  // for an entry about their lease
     std::deque<WaitingCall> decided = {};
     std::optional<Logging> logging = {};
-    Instant next_logging = Instant::Never();
+    Instant next_logging = Instant::Never();  // when a renewed lease has used half of its window
+    Instant earliest_logging = {};
     ExpiryQueue expiries = {};
-    std::vector<LeaseId> expiring = {};  // sorted; proposed, but not applied
-    Index expiring_index = {};
+    ClusterTime expires_until = {};
+    std::deque<Expiring> expiring = {};
     Instant last_expiry_check = {};
     bool has_more_expiries = false;
     Instant retry_at = {};  // after a refused proposal

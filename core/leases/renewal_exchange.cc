@@ -66,8 +66,9 @@ void RenewalExchange::Follow(const raft::Message& message, const raft::Node& nod
     }
     acknowledge(chunk->number);
   } else if (const auto* const request = std::get_if<raft::RenewalsRequest>(&message.body)) {
+    const bool is_retry = std::exchange(last_requested_, request->number) == request->number;
     raft::Renewals report = table_.ChunkAfter(
-        request->term == table_.term() ? request->after : ClusterTime(), ChunkSize(false));
+        request->term == table_.term() ? request->after : ClusterTime(), ChunkSize(is_retry));
     report.number = request->number;
     respond(std::move(report));
   } else if (!table_.unknown_until() && node.now() >= next_request_ &&
@@ -160,6 +161,7 @@ std::vector<raft::Message> RenewalExchange::TakeMessages(const raft::Node& node)
 
 void RenewalExchange::BeginCollecting(const raft::Node& node) {
   peers_.clear();
+  table_.SetLoggedUntil({});  // it says nothing about the renewals of other terms
   elected_in_ = node.membership();
   elected_at_ = node.cluster_time();
   phase_ = elected_in_.membership.rules >= raft::kRulesWithRenewalsInMemory ? Phase::kCollecting
@@ -173,22 +175,28 @@ std::optional<ClusterTime> RenewalExchange::Collected(const raft::Node& node) co
   ClusterTime unknown_until;
   Index configuration;
   bool awaits_voter = false;
-  const bool has_quorum = raft::ReachedByQuorum(elected_in_.membership, [&](NodeId id) {
+  // For the voters, and for the outgoing voters: those with a complete table, less the others.
+  int voters = 0;
+  int outgoing = 0;
+  for (const auto& [id, member] : elected_in_.membership.members) {
     const auto found = peers_.find(id);
     Peer peer = found == peers_.end() ? Peer() : found->second;
     if (id == node.config().id) {
       peer.unknown_until = table_.unknown_until();
       peer.configuration = table_.configuration();
     }
-    awaits_voter = awaits_voter || (!peer.has_reported && MayRespond(node, id));
+    awaits_voter = awaits_voter || ((member.voter || member.outgoing) && !peer.has_reported &&
+                                    MayRespond(node, id));
     if (peer.unknown_until) {
       unknown_until = std::max(unknown_until, *peer.unknown_until);
       configuration = std::max(configuration, peer.configuration);
     }
-    return peer.unknown_until.has_value();
-  });
-  // The quorums of an older configuration need not overlap with this one.
-  if (has_quorum && configuration >= elected_in_.index) {
+    const int weight = peer.unknown_until ? 1 : -1;
+    voters += member.voter ? weight : 0;
+    outgoing += member.outgoing ? weight : 0;
+  }
+  // Half of the voters overlap with each quorum, unless it is of a much older configuration.
+  if (voters >= 0 && outgoing >= 0 && configuration >= elected_in_.index) {
     return std::min(unknown_until, elected_at_);
   }
   return awaits_voter ? std::nullopt : std::optional(elected_at_);

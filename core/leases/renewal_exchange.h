@@ -75,7 +75,8 @@ class RenewalExchange {
   std::uint64_t process_;
   Phase phase_ = Phase::kStopped;
   std::vector<raft::Message> responses_;
-  Instant next_request_;  // of a follower whose table is not complete
+  Instant next_request_;              // of a follower whose table is not complete
+  std::uint64_t last_requested_ = 0;  // the number of the leader's last request
 
   std::map<NodeId, Peer> peers_;
   Instant next_retry_ = Instant::Never();

@@ -187,8 +187,9 @@ struct ReadIndexReply {
 struct Forward {
   std::uint64_t number = 0;  // no other command of the sender has it, also of its earlier lives
   Bytes command;
-  // With a kv::RenewLease: the sender only asks when that lease expires.
-  bool is_query = false;
+  // Instead of a command, the sender asks when this lease expires. Below cluster version 7, a leader refuses the empty
+  // command as invalid.
+  std::optional<LeaseId> query = {};
 
   friend bool operator==(const Forward&, const Forward&) = default;
 };

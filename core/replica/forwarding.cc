@@ -32,13 +32,24 @@ void Forwarding::Enqueue(const Request& request, Bytes command, Requests& reques
 }
 
 void Forwarding::EnqueueLeaseCall(Request request, LeaseId lease, Requests& requests) {
-  Enqueue(request, kv::EncodeCommand(kv::RenewLease{lease}, request.credentials), requests);
-  // A query is retried like any read, but unless it waits for a leader, only while there is one.
   const bool is_query = std::holds_alternative<Read>(request.body);
+  Enqueue(request,
+          is_query ? Bytes() : Bytes(kv::EncodeCommand(kv::RenewLease{lease}, request.credentials)),
+          requests);
+  unsent_.back().query = is_query ? std::optional(lease) : std::nullopt;
+  // A query is retried like any read, but unless it waits for a leader, only while there is one.
   unsent_.back().is_idempotent = unsent_.back().waits_for_leader =
       request.waits_for_leader || is_query;
   has_impatient_query_ = has_impatient_query_ || (is_query && !request.waits_for_leader);
   unsent_.back().lease_call = std::make_unique<Request>(std::move(request));
+}
+
+bool Forwarding::EndsLeaseCall(const raft::ForwardReply& reply) const {
+  if (static_cast<RefusalKind>(reply.refusal) != RefusalKind::kInvalid) {
+    return reply.lease.has_value();
+  }
+  const auto found = in_flight_.find(reply.number);
+  return found != in_flight_.end() && found->second.query.has_value();
 }
 
 std::optional<Request> Forwarding::TakeLeaseCall(std::uint64_t number, Requests& requests) {
@@ -105,8 +116,7 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
 void Forwarding::RefuseImpatientQueries(Requests& requests) {
   for (std::deque<Command>* const queue : {&unsent_, &deferred_}) {
     for (const Command& each : *queue) {
-      if (each.waits_for_leader && each.lease_call != nullptr &&
-          !each.lease_call->waits_for_leader && requests.IsPending(each.request)) {
+      if (each.query && !each.lease_call->waits_for_leader && requests.IsPending(each.request)) {
         requests.Respond(each.request, NotLeaderRefusal(NodeId()));
       }
     }
@@ -132,10 +142,8 @@ void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
   for (Command& command : commands) {
     if (requests.IsPending(command.request)) {  // else its deadline has passed
       ++number_;
-      const bool is_query =
-          command.lease_call != nullptr && std::holds_alternative<Read>(command.lease_call->body);
       messages_.push_back(node.MakeMessage(sent_to_, sent_term_,
-                                           raft::Forward{number_, command.command, is_query}));
+                                           raft::Forward{number_, command.command, command.query}));
       command.sent = node.now();
       in_flight_.emplace(number_, std::move(command));
     }

@@ -49,6 +49,8 @@ class Forwarding {
   void Enqueue(const Request& request, Bytes command, Requests& requests);
   // The same for a keep-alive or a query of `lease`, whose request TakeLeaseCall() returns.
   void EnqueueLeaseCall(Request request, LeaseId lease, Requests& requests);
+  // Whether `reply` has the result of such a call, or comes from a leader that knows no queries and needs none.
+  bool EndsLeaseCall(const raft::ForwardReply& reply) const;
   // Withdraws the request of the call with this number. Returns nullopt if it is no longer pending.
   std::optional<Request> TakeLeaseCall(std::uint64_t number, Requests& requests);
 
@@ -69,6 +71,7 @@ class Forwarding {
     bool is_idempotent = false;  // executing it twice does no harm
     Instant sent = {};
     std::unique_ptr<Request> lease_call = nullptr;
+    std::optional<LeaseId> query = {};
   };
   // If this node has become the leader, withdraws and returns the queued commands for it to propose.
   std::vector<Command> TakeQueuedIfLeader(const raft::Node& node, Requests& requests);

@@ -103,7 +103,7 @@ class Replica::Impl {
           ProposeForwarded({message.from, *forward}, now);
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        if (reply->lease) {
+        if (forwarding_.EndsLeaseCall(*reply)) {
           HandleLeaseReply(*reply);
         } else {
           forwarding_.HandleReply(*reply, node_, last_started_index(), requests_);

@@ -31,14 +31,8 @@ void Replica::Impl::CallLeaseAuthority(Request request) {
 
 void Replica::Impl::CallForFollower(const Forwarding::Received& received, LeaseId lease,
                                     kv::Credentials credentials) {
-  if (!RenewsInMemory()) {  // the follower's configuration was not committed, and the log has all renewals
-    forwarding_.Respond(
-        received.from,
-        {.number = received.forward.number, .position = {}, .lease = raft::LeaseReply()}, node_);
-    return;
-  }
   leases_.Submit({.lease = lease,
-                  .is_query = received.forward.is_query,
+                  .is_query = received.forward.query.has_value(),
                   .credentials = std::move(credentials),
                   .deadline = node_.now() + Forwarding::ResponseTimeout(config_.raft),
                   .follower = received.from,

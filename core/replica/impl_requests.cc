@@ -372,18 +372,20 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   kv::Credentials credentials;
   const std::optional<kv::Command> command =
       kv::DecodeForwarded(received.forward.command.view(), &credentials);
-  if (const auto* const renew = command ? std::get_if<kv::RenewLease>(&*command) : nullptr;
-      renew != nullptr && node_.role() == raft::Role::kLeader &&
-      (RenewsInMemory() || received.forward.is_query)) {
-    return CallForFollower(received, renew->lease, std::move(credentials));
+  const bool leads = node_.role() == raft::Role::kLeader;
+  const auto* const renew = command ? std::get_if<kv::RenewLease>(&*command) : nullptr;
+  if (const std::optional<LeaseId> lease = renew != nullptr ? renew->lease : received.forward.query;
+      lease && leads && RenewsInMemory()) {
+    return CallForFollower(received, *lease, std::move(credentials));
   }
   if (BlocksWrites() && command && std::holds_alternative<kv::Transact>(*command)) {
     return forwarding_.Hold(std::move(received), node_);
   }
-  const Proposal proposed = command ? Propose(*command, credentials, now)
-                                    : Refusal{.kind = RefusalKind::kInvalid,
-                                              .leader = {},
-                                              .text = "the forwarded command cannot be decoded"};
+  const Proposal proposed = command  ? Propose(*command, credentials, now)
+                            : !leads ? NotLeaderRefusal(node_.leader())
+                                     : Refusal{.kind = RefusalKind::kInvalid,
+                                               .leader = {},
+                                               .text = "the forwarded command cannot be decoded"};
   if (!proposed) {
     return forwarding_.Hold(std::move(received), node_);
   }

@@ -40,7 +40,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"refusal-reason", "Each refusal has a reason that held while the request waited. Valid requests are accepted."},
   {"request-validation", "Malformed requests and messages, and requests beyond a node's limits, are refused."},
   {"response-format", "Each request gets one well-formed response of the right kind."},
-  {"lease-expiry", "While clocks keep their bound, a lease or session expires no earlier than its TTL after the last confirmed keep-alive, and soon afterwards. An ordinary election resets no TTL, and no failures keep a lease forever. Keep-alives and idle time cost few entries."},
+  {"lease-expiry", "While clocks keep their bound, a lease or session expires no earlier than its TTL after the last confirmed keep-alive, and soon afterwards. An ordinary election resets no TTL, and no failures keep a lease forever. Keep-alives and idle time cost few entries.", "renewal_window_us"},
   {"watch-events", "A watch gets each event once, in order, in whole revisions, with previous values, and without gaps up to any reported revision, also when it resumes."},
   {"watch-resumption", "When a member ends a watch stream, etcd's client libraries resume it without a gap. A member resets an unread stream only if others may be waiting for it."},
   {"watch-compaction", "Compaction cancels only a watch that needs compacted history, and never one that kept up. A quiet watch can resume.", "watch_progress_us"},

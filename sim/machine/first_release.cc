@@ -45,11 +45,10 @@ bool IsReadable(const raft::SnapshotPart& chunk) {
 }
 
 bool IsAboutRenewals(const raft::Message& message) {
-  const auto* const forward = std::get_if<raft::Forward>(&message.body);
   const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
   return std::holds_alternative<raft::Renewals>(message.body) ||
          std::holds_alternative<raft::RenewalsRequest>(message.body) ||
-         (forward != nullptr && forward->is_query) ||
+
          (reply != nullptr && reply->lease.has_value());
 }
 

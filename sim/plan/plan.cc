@@ -82,7 +82,9 @@ const StateMachineType* StateMachineOf(const Settings& settings) {
 }
 
 bool HasCustomBounds(const Settings& settings) {
-  return ReplicaConfigOf(settings, NodeId{1}).bounds != kv::Bounds();
+  const kv::Bounds bounds = ReplicaConfigOf(settings, NodeId{1}).bounds;
+  return bounds !=
+         kv::Bounds{.renewal_window = bounds.renewal_window};  // no result depends on that
 }
 
 void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) {

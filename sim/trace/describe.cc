@@ -66,7 +66,9 @@ std::string BodyText(const raft::ReadIndex& body) {
 }
 
 std::string BodyText(const raft::Forward& body) {
-  return "Forward number=" + Number(body.number) + " bytes=" + Number(body.command.size());
+  return "Forward number=" + Number(body.number) +
+         (body.query ? " query of " + LeaseName(*body.query)
+                     : " bytes=" + Number(body.command.size()));
 }
 
 std::string BodyText(const raft::ForwardReply& body) {

@@ -156,7 +156,7 @@ raft::Body SomeBody(Term term) {
     case 11:
       return SomeRenewals(term);
     case 12:
-      return raft::Forward{Number(0, kMax64), Bytes(), *rc::gen::arbitrary<bool>()};
+      return raft::Forward{Number(0, kMax64), Bytes(), LeaseId{Number(0, kMax64)}};
     case 13:
       return raft::ForwardReply{
           .number = Number(0, kMax64),

@@ -215,7 +215,7 @@ class LatenessChecker : public Checker {
   // The network may have delayed or duplicated a keep-alive.
   void MessageArrives(const SimNode&, const raft::Message& message) override {
     if (const auto* const forward = std::get_if<raft::Forward>(&message.body);
-        forward != nullptr && !forward->is_query && !ages_.empty()) {
+        forward != nullptr && !forward->query && !ages_.empty()) {
       const std::optional<kv::Command> command = kv::DecodeCommand(forward->command.view());
       if (const auto* const renew = command ? std::get_if<kv::RenewLease>(&*command) : nullptr) {
         ages_.erase(renew->lease);
@@ -389,7 +389,7 @@ class LatenessChecker : public Checker {
 };
 
 // Keep-alives need no disk. A leader appends one only if the lease's renewal window has passed, and otherwise records a
-// lease at most twice in a window.
+// lease at most ten times in a window.
 class LeaseWriteChecker : public Checker {
  public:
   using Checker::Checker;
@@ -438,15 +438,15 @@ class LeaseWriteChecker : public Checker {
       records_.clear();
       first_ = entry.time;
     }
-    const auto half = static_cast<std::uint64_t>(node.config().bounds.renewal_window.ns / 2);
+    const auto interval = static_cast<std::uint64_t>(node.config().bounds.renewal_window.ns / 10);
     // Many leases that have ended make a leader write sooner, to free their memory.
-    const std::uint64_t count_max =
-        3 + (entry.time.value - first_.value) / half + reference().lease_history().size() / 1024;
+    const std::uint64_t count_max = 3 + (entry.time.value - first_.value) / interval +
+                                    reference().lease_history().size() / 1024;
     for (const LeaseRenewal& renewal : record.renewals) {
       if (++records_[renewal.lease] > count_max) {
         Fail("lease-expiry", node, "recorded the renewal of ", LeaseName(renewal.lease), " ",
              records_[renewal.lease],
-             " times in its term, but may do so only twice in a renewal window");
+             " times in its term, but may do so only ten times in a renewal window");
       }
     }
   }

@@ -129,6 +129,10 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
     settings.upgrade = Pick(upgrade, {3, 4, 5, 5});
   }
 
+  if (Random window = seed.Child(kStore).Child(21); window.Chance(1, 2)) {
+    settings.renewal_window_us = Pick(window, {100'000, 1'000'000, 3'000'000});
+  }
+
   // Half of the runs have automatic compaction.
   Random store = seed.Child(kStore);
   settings.forward_permille = Pick(store, {0, 300, 1000});

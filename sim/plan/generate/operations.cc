@@ -199,9 +199,6 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
     scatter(kLastingClient, store.Child(7), {0, 2, 4, 6});
     scatter(kHeldLease, store.Child(20), {0, 2, 8});
   }
-  if (Random window = store.Child(21); window.Chance(1, 2)) {
-    plan.settings.renewal_window_us = Pick(window, {100'000, 1'000'000, 3'000'000});
-  }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
     scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
     plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still

@@ -30,7 +30,8 @@ void EvictAll(Machine& machine) {
 // Applies each entry to both machines.
 class WarmAndCold {
  public:
-  WarmAndCold() { Apply(log.NextRules(raft::kRulesKnown)); }
+  // The last version at which an entry's time lets leases expire.
+  WarmAndCold() { Apply(log.NextRules(raft::kRulesOfRelease04)); }
 
   void Apply(const raft::Entry& entry, bool is_awaited = true) {
     EvictAll(cold);

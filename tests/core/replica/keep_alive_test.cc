@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstdint>
 #include <utility>
 #include <variant>
@@ -33,7 +32,9 @@ class KeepAliveTest : public ThreeReplicasTest {
     }
     return IsRenewed(id);
   }
-  bool Exists(std::uint64_t node) { return replicas_.replica(node).machine().FindLease(kLease).has_value(); }
+  bool Exists(std::uint64_t node) {
+    return replicas_.replica(node).machine().FindLease(kLease).has_value();
+  }
   Duration TimeUntilExpiry(std::uint64_t node) {
     const Instant start = replicas_.now();
     while (Exists(node) && replicas_.now() < start + Seconds(4000)) {
@@ -150,13 +151,12 @@ TEST_F(KeepAliveTest, ARenewalAfterTheWindowIsWrittenFirst) {
 TEST_F(KeepAliveTest, AFollowerThatMissedARenewalReportsTheRemainingTime) {
   Grant(20);
   replicas_.Run(Seconds(15));
-  Send(leader_, kv::RenewLease{kLease});
+  replicas_.Drop([this](const raft::Message& message) {
+    return message.to.value == follower_ && std::holds_alternative<raft::Renewals>(message.body);
+  });
+  ASSERT_TRUE(Renew(leader_));
   const RequestId read = Send(follower_, Read{.keys = {}, .lease = kLease});
-  do {
-    std::erase_if(replicas_.network(), [this](const raft::Message& message) {
-      return message.to.value == follower_ && std::holds_alternative<raft::Renewals>(message.body);
-    });
-  } while (replicas_.DeliverNext());
+  replicas_.Run(Milliseconds(10));
   const auto* const result = replicas_.FindReply<ReadResult>(read);
   ASSERT_NE(result, nullptr);
   EXPECT_GE(result->leases.at(0).ends.value - result->now.value, 19'000'000'000U);
@@ -190,6 +190,73 @@ TEST_F(KeepAliveTest, KeepAlivesAndReadsGoOnWhileAllDisksPause) {
   replicas_.Run(Seconds(1));
   EXPECT_TRUE(Exists(follower_));
   EXPECT_EQ(replicas_.StatusOf(leader_).role, Role::kLeader);
+}
+
+TEST_F(KeepAliveTest, AnOldTableDoesNotMakeALeaderDropTheRenewalsThatItCollects) {
+  Grant(10, {1});
+  ASSERT_TRUE(Renew(leader_, {1}));
+  replicas_.Call(leader_, kv::RevokeLease{{1}});
+  replicas_.Run(kv::kRenewalWindow / 2 +
+                Seconds(5));  // all renewals count as logged, without an entry
+  replicas_.Isolate(follower_);
+  replicas_.Restart(leader_);
+  replicas_.Restart(third_);
+  const std::uint64_t second = replicas_.Leader();
+  replicas_.Call(second, kv::GrantLease{kLease, Seconds(10)});
+  for (int round = 0; round < 10; ++round) {
+    replicas_.Run(Seconds(3));
+    ASSERT_TRUE(Renew(second));
+  }
+  replicas_.Heal();
+  const Term term = replicas_.StatusOf(second).term;
+  replicas_.Drop([&](const raft::Message& message) {
+    return message.to.value == follower_ && message.term == term &&
+           std::holds_alternative<raft::Renewals>(message.body);
+  });
+  replicas_.Run(Seconds(1));
+  replicas_.Submit(second, TransferLeadership{{follower_}});
+  replicas_.Run(Seconds(5));
+  ASSERT_EQ(replicas_.StatusOf(follower_).role, Role::kLeader);
+  EXPECT_TRUE(Exists(follower_));
+}
+
+TEST_F(KeepAliveTest, APauseSoonAfterAPowerFailureEndsNoLease) {
+  Grant(10);
+  for (int second = 3; second <= 310; second += 3) {
+    replicas_.Run(Seconds(3));
+    replicas_.Forward(leader_, PutCommand("k", "v"), Seconds(1));
+    const RequestId renewal = Send(leader_, kv::RenewLease{kLease});
+    replicas_.Run(Milliseconds(10));
+    ASSERT_TRUE(IsRenewed(renewal) || second < 160) << second;
+    if (second == 147) {
+      RestartAll();
+    } else if (second == 270) {
+      replicas_.PauseLogs();
+    }
+  }
+}
+
+TEST(TwoVotersTest, TheRestartOfOneResetsNoTtl) {
+  Replicas replicas(2, WithIncarnations);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Call(leader, kv::GrantLease{{7}, Seconds(60)});
+  replicas.Run(Seconds(40));
+  replicas.Restart(leader);
+  replicas.Run(Seconds(26));
+  EXPECT_FALSE(replicas.replica(leader).machine().FindLease({7}).has_value());
+}
+
+TEST_F(KeepAliveTest, AReadOfALeaseNeedsNoQueryAtAnOlderLeader) {
+  Grant(20);
+  const RequestId read = Send(follower_, Read{.keys = {}, .lease = kLease});
+  for (raft::Message& message : replicas_.network()) {
+    if (auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+      forward->query.reset();  // release 0.4 does not know the field
+    }
+  }
+  replicas_.Run(Milliseconds(100));
+  ASSERT_NE(replicas_.FindReply<ReadResult>(read), nullptr);
+  EXPECT_EQ(replicas_.FindReply<ReadResult>(read)->leases.size(), 1U);
 }
 
 TEST_F(KeepAliveTest, ManyRenewalsReachTheNextLeaderAndLeaveMemory) {

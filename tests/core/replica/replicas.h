@@ -112,6 +112,8 @@ class Replicas {
   // Drops all messages from and to this member, and reconnects the one that was isolated before.
   void Isolate(std::uint64_t id) { isolated_ = {id}; }
   void Heal() { isolated_ = {}; }
+  // Also drops the messages that match from now on.
+  void Drop(std::function<bool(const raft::Message&)> matches) { drops_ = std::move(matches); }
 
   void Run(Duration duration) {
     const Instant end = now_ + duration;
@@ -198,7 +200,7 @@ class Replicas {
     }
     const raft::Message message = std::move(network_.front());
     network_.pop_front();
-    if (message.from != isolated_ && message.to != isolated_) {
+    if (message.from != isolated_ && message.to != isolated_ && !(drops_ && drops_(message))) {
       replica(message.to.value).Receive(message, now_);
       Collect(message.to.value);
     }
@@ -326,6 +328,7 @@ class Replicas {
   std::map<NodeId, Member> members_;
   std::deque<raft::Message> network_;
   NodeId isolated_;
+  std::function<bool(const raft::Message&)> drops_;
   RequestId last_request_;
   std::map<RequestId, decltype(Reply::result)> replies_;
   std::vector<WatchResponse> watch_responses_;

@@ -72,11 +72,12 @@ TEST_F(ApiModelTest, LeaseIsMissingOnlyAfterItsExpiry) {
   Commit(kv::GrantLease{{7}, Seconds(2)});
   BeginCall();
   EXPECT_FALSE(Accepts("Lease/LeaseRevoke", "ID: 7", "", ApiError::kLeaseNotFound));
-  EXPECT_FALSE(Accepts("Lease/LeaseKeepAlive", "ID: 7", "header { revision: 1 } ID: 7 TTL: 2"));
-  Commit(kv::RenewLease{{7}});
+  EXPECT_FALSE(Accepts("Lease/LeaseKeepAlive", "ID: 7", "header { revision: 1 } ID: 7"));
   EXPECT_TRUE(Accepts("Lease/LeaseKeepAlive", "ID: 7", "header { revision: 1 } ID: 7 TTL: 2"));
   now_ = {2'000'000'000};
   Commit(kv::Transact());
+  EXPECT_FALSE(Accepts("Lease/LeaseRevoke", "ID: 7", "", ApiError::kLeaseNotFound));
+  Commit(kv::ExpireLeases{{{7}}});
   EXPECT_TRUE(Accepts("Lease/LeaseRevoke", "ID: 7", "", ApiError::kLeaseNotFound));
 }
 
