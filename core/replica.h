@@ -75,6 +75,8 @@ struct ReplicaConfig {
   std::uint64_t large_reads_bytes_max = 128 << 20;
   // How fast state.db is verified in the background. 0: never.
   std::uint64_t scrub_bytes_per_second = 1 << 20;
+  // Minimum time between the beginnings of two passes over state.db.
+  Duration scrub_interval = Seconds(24 * 3600);
   bool audits = false;  // fills Effects::audit
 
   // Thresholds that no operator sets. The simulator makes them tiny, so that short runs reach them.
@@ -85,7 +87,7 @@ struct ReplicaConfig {
   // A step does about this much work of each kind: applying, short reads, long reads, live watches and watches that
   // are behind. A unit is a visit of one key (core/kv/mvcc/work.h). Not 0.
   std::uint64_t slice_units = 1024;
-  Duration maintenance_interval = Seconds(1);  // 0: there is none
+  Duration maintenance_interval = Seconds(1);  // between steps; 0: there are none
   std::uint64_t segment_bytes = kv::kSegmentBytes;
   // A leader that has been idle for so long after a commit tells its followers of it. Under load the next
   // append does that. 0: the next heartbeat does.
@@ -286,7 +288,7 @@ class Replica {
   void ValuesRead(const ValuesLoaded& loaded, Instant now);
 
   // Answers Effects::maintenance.
-  void Maintained(Instant now);
+  void Maintained(const MaintenanceResult& result, Instant now);
 
   // The client has a response with Reply::is_counted, or has left. To be told soon while
   // awaits_taken_responses(), and otherwise before the next large read.

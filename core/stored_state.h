@@ -70,6 +70,13 @@ struct ValuesLoaded {
 struct Maintenance {
   std::uint64_t scrub_bytes = 0;
   bool is_disk_short = false;  // space is worth reclaiming even at a high cost
+  // A random number that selects the block at which a pass begins. No position is stored, so a node that always began at
+  // the first block, and restarts more often than a pass takes, would never verify the last.
+  std::uint64_t scrub_origin = 0;
+};
+struct MaintenanceResult {
+  bool ends_pass = false;          // the scrub has verified all rows
+  bool has_space_to_free = false;  // another step may free space, even without a write before it
 };
 
 // The result of storing a ReceivedPart.

@@ -54,7 +54,7 @@ class Disk {
   virtual absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                         std::size_t loader) = 0;
 
-  virtual absl::Status Maintain(const Maintenance& maintenance) = 0;
+  virtual absl::StatusOr<MaintenanceResult> Maintain(const Maintenance& maintenance) = 0;
   // See StateStore::Defragment().
   virtual absl::StatusOr<DefragmentResult> Defragment() = 0;
 

@@ -5,7 +5,7 @@ storage_src = files('log/batch_file.cc', 'state/block_format.cc', 'file/checksum
   'file/raw_file.cc', 'recovery.cc', 'salvage.cc', 'sqlite/sqlite.cc', 'file/standard_files.cc', 'state/state_jobs.cc',
   'state/state_blocks.cc', 'migrate/state_format_3.cc', 'migrate/state_format_6.cc', 'snapshot/chunk_compression.cc', 'state/state_rows.cc', 'state/value_reader.cc',
   'state/value_file.cc', 'state/value_file_set.cc', 'migrate/state_migration.cc', 'snapshot/state_reader.cc',
-  'state/state_store.cc', 'state/state_tables.cc', 'snapshot/state_view.cc', 'store_disk.cc', 'sqlite/wal_check.cc',
+  'state/scrubber.cc', 'state/state_store.cc', 'state/state_tables.cc', 'snapshot/state_view.cc', 'store_disk.cc', 'sqlite/wal_check.cc',
   'sqlite/page_eraser.cc', 'snapshot/snapshot_space.cc')
 
 storage_lib = static_library('storage', storage_src,

@@ -68,8 +68,10 @@ absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::ui
   return store_.state().LoadValues(rows, loader);
 }
 
-absl::Status StoreDisk::Maintain(const Maintenance& maintenance) {
-  return MeasureStateFile(StateToWrite().Maintain(maintenance));
+absl::StatusOr<MaintenanceResult> StoreDisk::Maintain(const Maintenance& maintenance) {
+  absl::StatusOr<MaintenanceResult> result = StateToWrite().Maintain(maintenance);
+  LOCKSTEP_RETURN_IF_ERROR(MeasureStateFile(result.status()));
+  return result;
 }
 
 absl::StatusOr<DefragmentResult> StoreDisk::Defragment() {

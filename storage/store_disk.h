@@ -37,7 +37,7 @@ class StoreDisk : public Disk {
   // `rows` are IDs of versions of keys. `loader` is the index of the calling thread among those that load values.
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader) final;
-  absl::Status Maintain(const Maintenance& maintenance) final;
+  absl::StatusOr<MaintenanceResult> Maintain(const Maintenance& maintenance) final;
   absl::StatusOr<DefragmentResult> Defragment() final;
 
  protected:

@@ -27,6 +27,7 @@
 #include "core/replica/index_growth.h"
 #include "core/replica/lag_tracker.h"
 #include "core/replica/log_clock.h"
+#include "core/replica/maintenance_schedule.h"
 #include "core/replica/replay.h"
 #include "core/replica/requests.h"
 #include "core/replica/retention.h"
@@ -50,7 +51,8 @@ class Replica::Impl {
         machine_(std::move(machine)),
         reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
         applier_(config.slice_units, config.load_bytes, &loads_),
-        leases_(config.bounds.renewal_window, random.Child(1).Next()),
+        maintenance_(config, random.Child(kScrubStream).Next(), node_.now()),
+        leases_(config.bounds.renewal_window, random.Child(kLeaseStream).Next()),
         reads_(config.read_bytes_max, config.read_and_index_bytes_max,
                {config.slice_units, config.load_bytes, config.large_read_bytes},
                {&memory_, config.large_reads_bytes_max, config.large_read_bytes,
@@ -204,7 +206,9 @@ class Replica::Impl {
     ProcessAfterInput();
   }
 
-  void Maintained(Instant now) { next_maintenance_ = now + config_.maintenance_interval; }
+  void Maintained(const MaintenanceResult& result, Instant now) {
+    maintenance_.EndStep(result, now);
+  }
   // A lane queues one client's large gets or range reads. It is starved if it waits for memory that only others hold.
   void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }  // the client has it, or has left
   bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
@@ -259,6 +263,9 @@ class Replica::Impl {
   const raft::Node& node() const { return node_; }
 
  private:
+  static constexpr std::uint64_t kScrubStream = 1;  // of the replica's random numbers
+  static constexpr std::uint64_t kLeaseStream = 2;
+
   // The values that are compared before and after an entry is applied.
   struct ApplyMarks {
     static ApplyMarks Of(const kv::Machine& machine) {
@@ -522,9 +529,7 @@ class Replica::Impl {
   ValueLoads loads_;
   Applier applier_;
   ApplyMarks before_entry_;
-  Instant next_maintenance_ = config_.maintenance_interval == Duration()
-                                  ? Instant::Never()
-                                  : node_.now() + config_.maintenance_interval;
+  MaintenanceSchedule maintenance_;
   Requests requests_;
   LeaseAuthority leases_;
   WaitingReads reads_;

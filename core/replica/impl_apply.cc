@@ -263,11 +263,8 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
 }
 
 void Replica::Impl::RequestMaintenanceIfDue() {
-  if (node_.now() >= next_maintenance_) {
-    next_maintenance_ = Instant::Never();
-    const auto millis = static_cast<std::uint64_t>(config_.maintenance_interval.ns / 1'000'000);
-    effects_.maintenance = {(config_.scrub_bytes_per_second * millis + 999) / 1000,
-                            reserve_.disk_is_short()};
+  if (const std::optional<Maintenance> step = maintenance_.BeginStep(node_.now())) {
+    effects_.maintenance = step;
   }
 }
 

@@ -35,6 +35,7 @@ void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
   reserve_.Measured(checkpoints_.WithoutBacklog(space),
                     node_.log().last_index().value - node_.log().base().index.value,
                     node_.log().bytes(), machine_.store().history().live_bytes(), index_bytes);
+  maintenance_.DiskMeasured(space.free_bytes, reserve_.disk_is_short(), node_.now());
   if (reserve_.is_short() != was_short) {
     Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
          (space.log_free_bytes

@@ -98,6 +98,9 @@ Effects Replica::Impl::TakeEffects() {
   const bool has_more_work = CanApply() || MayInstall() || reads_.HasWork(machine_);
   machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : CacheBytesMax());
   Effects effects = Take(effects_);
+  if (!effects.state_writes.empty()) {
+    maintenance_.StateWritten(node_.now());
+  }
   const kv::Effort applying = applier_.slice().Renew();
   const kv::Effort reading = reads_.RenewSlices();
   const kv::Effort watching = watches_.RenewSlices();
@@ -142,7 +145,7 @@ Effects Replica::Impl::TakeEffects() {
     effects.deadline = std::min(effects.deadline, node_.now() + Milliseconds(10));
   }
   effects.deadline =
-      std::min(effects.deadline, std::max(std::min({next_maintenance_, PacerDeadline(),
+      std::min(effects.deadline, std::max(std::min({maintenance_.deadline(), PacerDeadline(),
                                                     leases_.NextDeadline(node_, machine_)}),
                                           node_.now() + Duration{1}));
   if (administration_.must_remove_self() || reads_.MustRetryLeaderless(node_) ||
@@ -253,7 +256,9 @@ void Replica::SpillLoaded(raft::SpilledChunk chunk, Instant now) {
 void Replica::ValuesRead(const ValuesLoaded& loaded, Instant now) {
   impl_->ValuesRead(loaded, now);
 }
-void Replica::Maintained(Instant now) { impl_->Maintained(now); }
+void Replica::Maintained(const MaintenanceResult& result, Instant now) {
+  impl_->Maintained(result, now);
+}
 void Replica::Cancel(RequestId id, Instant now) { impl_->Cancel(id, now); }
 bool Replica::MayBeStuck(RequestId id) const { return impl_->MayBeStuck(id); }
 void Replica::VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const {

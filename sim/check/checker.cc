@@ -139,6 +139,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddLeaseCheckers(judge);
   AddDigestCheckers();
   AddDiskCheckers();
+  AddMaintenanceCheckers();
   AddSnapshotCheckers();
   AddConfigurationCheckers();
   AddMemberChangeCheckers();

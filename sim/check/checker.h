@@ -90,6 +90,7 @@ class Checkers {
   void AddLeaseCheckers(Judge& judge);
   void AddDigestCheckers();
   void AddDiskCheckers();
+  void AddMaintenanceCheckers();
   void AddSnapshotCheckers();
   void AddConfigurationCheckers();
   void AddMemberChangeCheckers();

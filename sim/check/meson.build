@@ -37,6 +37,7 @@ sim_src += files(
   'raft/leadership.cc',
   'raft/replication.cc',
   'storage/disks.cc',
+  'storage/maintenance.cc',
   'storage/snapshots.cc',
 )
 sim_cold_src += files(

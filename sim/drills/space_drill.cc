@@ -119,7 +119,7 @@ class SpaceDrill : public OfflineDrill {
     } while (chunks.back().next != 0);
     Check(store.CloseView());
     Check(databases.state().EmptyWal());
-    Check(store.Maintain({}));  // measures state.db again
+    Check(store.Maintain({}).status());  // measures state.db again
     constexpr std::uint64_t kReserve = 4 * kSpaceReserveBytes;
     disk().SetRoom(2 * kReserve + random().Below(kReserve));
     for (const raft::SnapshotPart& chunk : chunks) {
@@ -174,7 +174,7 @@ class SpaceDrill : public OfflineDrill {
       if (disk().room() > 4 * kSpaceReserveBytes) {
         Put(random().Below(kSpaceValueBytes));
         Check(store.Store(TakeDelta()));
-        Check(store.Maintain({}));
+        Check(store.Maintain({}).status());
       }
     }
     Fail("defragmentation has not ended after ", kStepsMax, " steps");
@@ -195,7 +195,7 @@ class SpaceDrill : public OfflineDrill {
 
     Check(store.ReadPart({.peer = {2}, .view = 1, .offset = 0, .bytes_max = 1}));
     DeleteMost(store);
-    Check(store.Maintain({}));
+    Check(store.Maintain({}).status());
     Check(store.ReadPart({.peer = {2}, .view = 1, .offset = 0, .bytes_max = 1 << 20}));
     Check(store.CloseView());
     AwaitSpace(store, disk().room() + kSpaceKeys * kSpaceValueBytes / 2);
@@ -242,7 +242,7 @@ class SpaceDrill : public OfflineDrill {
     if (random().Chance(2, 3)) {
       DeleteMost(store);
       const std::uint64_t before = disk().room();
-      Check(store.Maintain({}));
+      Check(store.Maintain({}).status());
       if (disk().room() < before) {
         Fail("maintenance took ", before - disk().room(),
              " bytes, but must wait while a reader pins the write-ahead log");
@@ -266,7 +266,7 @@ class SpaceDrill : public OfflineDrill {
         Fail("only ", disk().room(), " bytes are free after most keys were deleted, but at least ",
              expected, " must be");
       }
-      Check(store.Maintain({}));
+      Check(store.Maintain({}).status());
     }
   }
 

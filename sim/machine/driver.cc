@@ -225,7 +225,10 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     listeners_.Notify(&NodeListener::DiskSpaceArrives, *space);
   } else if (std::holds_alternative<ValuesLoaded>(input)) {
     --loads_in_flight_;
-  } else if (std::holds_alternative<storage::StateResult>(input)) {
+  } else if (const auto* result = std::get_if<storage::StateResult>(&input)) {
+    if (std::holds_alternative<MaintenanceResult>(*result)) {
+      listeners_.Notify(&NodeListener::Maintained);
+    }
     state_queue_.pop_front();
     BeginStateJob();
   }

@@ -152,6 +152,9 @@ class NodeListener {
   virtual void StateStored(const SimNode&, const StateWork&, const PartOutcome& /*outcome*/) {}
   virtual void StateNotStored(const SimNode&) {}
 
+  // The replica is about to be notified that a step of maintenance is complete.
+  virtual void Maintained(const SimNode&) {}
+
   // The files were rewritten in the format of an earlier release, without any partly received snapshot.
   virtual void FilesDowngraded(const SimNode&) {}
 

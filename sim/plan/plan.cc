@@ -177,7 +177,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->large_read_bytes, {2 * config->large_read_bytes});
   draw(&config->large_reads_bytes_max, {2 * config->large_reads_bytes_max});
   draw(&config->scrub_bytes_per_second, {0, 100});
-  shorten({&config->maintenance_interval});
+  shorten({&config->maintenance_interval, &config->scrub_interval});
   // Only plans with memory_bytes reach such limits.
   draw(&config->index_bytes_max, {1 << 30});
   draw(&config->watch_limits.revision_bytes_max, {1 << 28});

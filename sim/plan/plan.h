@@ -78,6 +78,7 @@ struct Settings {
   std::int64_t exclusive_read_bytes = 0;
   std::int64_t backlog_bytes_max = kCoreDefaults.backlog_bytes_max;
   std::int64_t maintenance_interval_us = 0;  // between steps that scrub state.db; 0: never
+  std::int64_t scrub_interval_us = 0;        // between the beginnings of passes
   std::int64_t compressed_bytes_min = 0;     // 0: requests are not compressed
   std::int64_t value_file_bytes_min = 1 << 20;
   std::int64_t starts_from_index = 0;  // 0 or 1: a start does not verify the values

@@ -104,6 +104,8 @@ const std::vector<SettingField>& SettingFields() {
       {"maintenance_interval_us",
        "The time between steps that scrub and shrink `state.db`; 0: never.",
        &Settings::maintenance_interval_us, 0, kHour, &Set<&C::maintenance_interval>},
+      {"scrub_interval_us", "The minimum time between the beginnings of two scrub passes.",
+       &Settings::scrub_interval_us, 0, kHour, &Set<&C::scrub_interval>},
       {"compressed_bytes_min", "The receiving member compresses values of this size; 0: none.",
        &Settings::compressed_bytes_min, 0, kMany},
       {"value_file_bytes_min", "A checkpoint with this many bytes of values writes a value file.",

@@ -54,6 +54,8 @@ class BlockWriter {
   // Sets the blocks that the side already holds. Call it once, unless the side is empty.
   void Resume(StateBlockMap blocks);
 
+  const StateBlockMap& blocks() const { return blocks_; }
+
   // Adds a row after all stored and pending rows. Flush() writes the pending rows.
   absl::Status Append(std::uint64_t id, std::string_view content);
   absl::Status Flush();

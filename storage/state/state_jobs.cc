@@ -47,7 +47,8 @@ absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const Maintenance& maintenance, Disk& disk) {
-  return ErrorOr(disk.Maintain(maintenance), Maintained{});
+  LOCKSTEP_ASSIGN_OR_RETURN(const MaintenanceResult result, disk.Maintain(maintenance));
+  return StateResult(result);
 }
 
 absl::StatusOr<StateResult> Do(const DefragmentStep&, Disk& disk) {
@@ -108,8 +109,8 @@ void Report(StateResult result, Replica& replica, Instant now) {
     replica.SnapshotPartRead(read->wanted.peer, read->wanted.view, std::move(read->part), now);
   } else if (auto* chunk = std::get_if<raft::SpilledChunk>(&result)) {
     replica.SpillLoaded(std::move(*chunk), now);
-  } else if (std::holds_alternative<Maintained>(result)) {
-    replica.Maintained(now);
+  } else if (const auto* step = std::get_if<MaintenanceResult>(&result)) {
+    replica.Maintained(*step, now);
   }
 }
 

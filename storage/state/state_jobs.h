@@ -34,11 +34,10 @@ struct PartRead {
   raft::PartWanted wanted;
   raft::SnapshotPart part;
 };
-struct Maintained {};  // a step of scrubbing and freeing space is complete
-struct Spilled {};     // a SpillJob other than a read is complete
+struct Spilled {};  // a SpillJob other than a read is complete
 // The result of a job for the replica. A CheckpointId means that the checkpoint is stored.
-using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained,
-                                 DefragmentResult, Spilled, raft::SpilledChunk>;
+using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartRead,
+                                 MaintenanceResult, DefragmentResult, Spilled, raft::SpilledChunk>;
 
 // Runs one job, and consumes the deltas of a checkpoint. An error is fatal for the node.
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk);

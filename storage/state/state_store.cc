@@ -19,6 +19,7 @@
 #include "storage/sqlite/free_space.h"
 #include "storage/sqlite/page_eraser.h"
 #include "storage/sqlite/sqlite.h"
+#include "storage/state/scrubber.h"
 #include "storage/state/state_blocks.h"
 #include "storage/state/state_rows.h"
 #include "storage/state/state_tables.h"
@@ -117,7 +118,7 @@ class StateStore::Impl {
   absl::Status CloseView();
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader);
-  absl::Status Maintain(const Maintenance& maintenance);
+  absl::StatusOr<MaintenanceResult> Maintain(const Maintenance& maintenance);
   absl::StatusOr<DefragmentResult> Defragment();
   absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
 
@@ -134,8 +135,9 @@ class StateStore::Impl {
   // Gives the file today's format.
   absl::Status Lift();
   absl::Status TryLower(const Format& format);
-  absl::Status Scrub(std::uint64_t bytes);
-  absl::Status TryMaintain(const Maintenance& maintenance);
+  absl::StatusOr<MaintenanceResult> TryMaintain(const Maintenance& maintenance);
+  // Does one step of returning space to the file system. Returns whether another may free more.
+  absl::StatusOr<bool> FreeSpace();
   absl::StatusOr<DefragmentResult> TryDefragment();
   absl::Status RewriteBlocks(const BlockWriter::RewritePlan& plan);
   // `cleaned_bytes` is in addition to the delta's own share.
@@ -186,7 +188,7 @@ class StateStore::Impl {
   std::unique_ptr<Connection> writer_;
   std::unique_ptr<Statements> statements_;  // null before StartWriting()
   int idle_steps_ = 0;                      // of maintenance since the last commit
-  std::uint64_t scrubbed_ = 0;              // the last row that was verified in this pass
+  Scrubber scrubber_;
   std::uint64_t disk_free_bytes_ = std::numeric_limits<std::uint64_t>::max();
   std::uint64_t value_file_bytes_min_ = std::numeric_limits<std::uint64_t>::max();
   bool is_disk_short_ = false;
@@ -311,7 +313,8 @@ absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(
     bytes += block.file == 0 ? 0 : block.bytes;
   }
   if (bytes <= verified_bytes_max) {
-    LOCKSTEP_RETURN_IF_ERROR(Scrub(std::numeric_limits<std::uint64_t>::max()));
+    const Maintenance whole_pass{.scrub_bytes = std::numeric_limits<std::uint64_t>::max()};
+    LOCKSTEP_RETURN_IF_ERROR(scrubber_.Step(*writer_, stored_.side, blocks_, whole_pass).status());
   }
   return std::move(data.machine);
 }
@@ -460,19 +463,29 @@ absl::Status StateStore::Impl::TryLower(const Format& format) {
   return writer_->SetKeepWalOnClose(false);
 }
 
-absl::Status StateStore::Impl::Maintain(const Maintenance& maintenance) {
+absl::StatusOr<MaintenanceResult> StateStore::Impl::Maintain(const Maintenance& maintenance) {
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   CORE_ASSERT(statements_ != nullptr);
-  return Remember(TryMaintain(maintenance));
+  absl::StatusOr<MaintenanceResult> result = TryMaintain(maintenance);
+  LOCKSTEP_RETURN_IF_ERROR(Remember(result.status()));
+  return result;
 }
 
-absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
+absl::StatusOr<MaintenanceResult> StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
+  MaintenanceResult result;
   if (maintenance.scrub_bytes > 0) {
-    LOCKSTEP_RETURN_IF_ERROR(Scrub(maintenance.scrub_bytes));
+    const StateBlockMap& blocks = statements_->At(stored_.side).blocks();
+    LOCKSTEP_ASSIGN_OR_RETURN(result.ends_pass,
+                              scrubber_.Step(*writer_, stored_.side, blocks, maintenance));
   }
+  is_disk_short_ = maintenance.is_disk_short;
+  LOCKSTEP_ASSIGN_OR_RETURN(result.has_space_to_free, FreeSpace());
+  return result;
+}
+
+absl::StatusOr<bool> StateStore::Impl::FreeSpace() {
   LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
   const std::uint64_t to_shrink = PagesToShrink(pages, disk_free_bytes_);
-  is_disk_short_ = maintenance.is_disk_short;
   const bool tidies = (statements_->At(stored_.side).has_deferred() && TidyBytesMax() > 0) ||
                       !PlanCleaning(kCleanedBytesPerStep).files.empty();
   // Both free space only once the write-ahead log is moved. Until then they take space.
@@ -480,7 +493,7 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
     LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
   }
   if (is_pinned_) {
-    return absl::OkStatus();
+    return true;
   }
   if (tidies) {
     kv::Delta unchanged;
@@ -496,9 +509,12 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
   constexpr int kIdleSteps = 3;
   idle_steps_ = std::min(idle_steps_ + 1, kIdleSteps + 1);
   if (idle_steps_ == kIdleSteps || (has_shrunk && idle_steps_ > kIdleSteps)) {
-    return RestartWal(Connection::WalFile::kTruncated);
+    LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kTruncated));
+  } else if (has_shrunk || tidies) {
+    LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
   }
-  return has_shrunk || tidies ? RestartWal(Connection::WalFile::kKept) : absl::OkStatus();
+  // The step after the truncation may have the space for work that has not fitted so far.
+  return is_pinned_ || has_shrunk || idle_steps_ <= kIdleSteps;
 }
 
 absl::StatusOr<DefragmentResult> StateStore::Impl::Defragment() {
@@ -574,23 +590,6 @@ absl::StatusOr<StateSpace> StateStore::Impl::Space() const {
       .dead_bytes =
           pages.free * pages.page_bytes + statements_->files.DeadBytes() +
           statements_->At(stored_.side).DeadBytes((pages.all - pages.free) * pages.page_bytes)};
-}
-
-absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
-  if (scrubbed_ == 0) {
-    // Or a small file would be read from SQLite's cache for ever.
-    LOCKSTEP_RETURN_IF_ERROR(writer_->Execute("PRAGMA shrink_memory"));
-  }
-  RowReader reader(*writer_, stored_.side, Values::kVerified);
-  reader.Start(scrubbed_);
-  for (std::uint64_t read = 0; read < bytes; read += BytesInBlock(reader.row())) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
-    scrubbed_ = more ? reader.row().id : 0;
-    if (!more) {
-      break;
-    }
-  }
-  return absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(std::span<const std::uint64_t> rows,
@@ -895,7 +894,7 @@ absl::Status StateStore::ReadKeyRows(const TakeRow& take,
 void StateStore::SetDiskFreeBytes(std::uint64_t bytes) { impl_->SetDiskFreeBytes(bytes); }
 void StateStore::UseValueFiles(std::uint64_t bytes_min) { impl_->UseValueFiles(bytes_min); }
 std::set<std::uint32_t> StateStore::LoadedValueFiles() const { return impl_->LoadedValueFiles(); }
-absl::Status StateStore::Maintain(const Maintenance& maintenance) {
+absl::StatusOr<MaintenanceResult> StateStore::Maintain(const Maintenance& maintenance) {
   return impl_->Maintain(maintenance);
 }
 absl::StatusOr<DefragmentResult> StateStore::Defragment() { return impl_->Defragment(); }

@@ -201,7 +201,7 @@ class StateStore {
   std::set<std::uint32_t> LoadedValueFiles() const;
 
   // On an error as Apply(). REQUIRES: StartWriting() has succeeded.
-  absl::Status Maintain(const Maintenance& maintenance);
+  absl::StatusOr<MaintenanceResult> Maintain(const Maintenance& maintenance);
 
   // Does one bounded step of defragmentation; other calls may come between two steps. With kDone, no byte of a row that
   // was removed before the first step remains in state.db, its write-ahead log or a value file, even after a power cut.

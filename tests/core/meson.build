@@ -9,7 +9,7 @@ core_test_src = files(
   'replica/replica_test.cc', 'replica/requests_test.cc', 'replica/retention_test.cc', 'raft/spilled_log_test.cc',
   'replica/slices_test.cc',
   'replica/slow_checkpoint_test.cc', 'replica/value_loads_test.cc', 'replica/waiting_for_leader_test.cc',
-  'replica/lag_tracker_test.cc', 'replica/watches_test.cc')
+  'replica/lag_tracker_test.cc', 'replica/maintenance_schedule_test.cc', 'replica/watches_test.cc')
 core_test = executable('core_test', core_test_src,
   include_directories : root_inc,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)

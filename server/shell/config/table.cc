@@ -312,6 +312,9 @@ std::vector<Setting> MakeSettings() {
              "Beyond it, writes that add data are refused. 0: unlimited."),
       Number("scrub-bytes-per-second", "Disk", kBytes, 0, kGiB, &C::scrub_bytes_per_second,
              "Rate at which stored data is read and verified in the background. 0: disabled."),
+      Number("scrub-interval-ms", "Disk", kMilliseconds, 0, kYear, &C::scrub_interval,
+             "Minimum time between the beginnings of two scrub passes over the stored data. Each "
+             "start also begins one. 0: no pause between passes."),
       Number(
           "disk-reserve-mib", "Disk", kMebibytes, 0, 1 << 20, &C::disk_reserve_bytes,
           "Minimum free space on the disk of data-dir. Below it, the node serves reads and deletes "

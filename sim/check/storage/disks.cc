@@ -310,28 +310,6 @@ class LogFileChecker : public Checker {
   Index highest_;  // the highest index that any process has written
 };
 
-// A follower that hears its leader has no other reason to wake up, and must still begin to scrub.
-class ScrubChecker : public Checker {
- public:
-  using Checker::Checker;
-
-  void Started(const SimNode& node) override {
-    const Duration interval = node.config().maintenance_interval;
-    due_ = interval == Duration() ? Instant::Never() : RaftOf(node).now() + interval;
-  }
-
-  void EffectsTaken(const SimNode& node, const Effects& effects) override {
-    if (effects.maintenance.has_value() || effects.diverged.has_value()) {
-      due_ = Instant::Never();
-    } else if (effects.deadline > std::max(due_, RaftOf(node).now() + Duration{1})) {
-      Fail<kAtStart>("corruption-detection", node, "sleeps past the time of its first scrub");
-    }
-  }
-
- private:
-  Instant due_ = Instant::Never();
-};
-
 // A running node counts all value files on its disk. It would never delete any other.
 class ValueFileChecker : public Checker {
  public:
@@ -421,7 +399,6 @@ class ValueFileChecker : public Checker {
 }  // namespace
 
 void Checkers::AddDiskCheckers() {
-  AddToEach<ScrubChecker>();
   AddToEach<StorageErrorChecker>();
   AddToEach<SpaceChecker>();
   AddToEach<ShortageChecker>();

@@ -171,6 +171,10 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
     settings.work_unit_ns = timeout * Pick(values, {0, 0, 1, 20}) / 1000;
     settings.compressed_bytes_min = Pick(values, {0, 64, 64, 1024});
     settings.value_file_bytes_min = Pick(values, {1, 300, 3'000, settings.value_file_bytes_min});
+    settings.scrub_interval_us = timeout * Pick(values, {0, 20, 1000});
+    if (settings.scrub_interval_us != 0 && values.Chance(1, 2)) {
+      settings.maintenance_interval_us /= 16;  // so that a node soon runs out of work
+    }
   }
 
   Random buggify = seed.Child(kBuggify);

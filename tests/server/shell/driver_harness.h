@@ -99,7 +99,9 @@ class FakeDisk final : public storage::Disk {
                                                 std::size_t) override {
     return on_load();
   }
-  absl::Status Maintain(const Maintenance&) override { return absl::OkStatus(); }
+  absl::StatusOr<MaintenanceResult> Maintain(const Maintenance&) override {
+    return MaintenanceResult{.ends_pass = true};
+  }
   DiskSpace Space() const override { return {.free_bytes = free_bytes}; }
 
   // Set before the driver starts.

@@ -73,7 +73,7 @@ class ValueFilesTest : public testing::Test {
     return numbers;
   }
   Numbers FilesAfter(const Maintenance& maintenance) {
-    EXPECT_EQ(state().Maintain(maintenance), absl::OkStatus());
+    EXPECT_EQ(state().Maintain(maintenance).status(), absl::OkStatus());
     return Files();
   }
   void ExpectIntactAfterRestart() {

@@ -124,9 +124,9 @@ FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max, revisio
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
-       scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
-       slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine,
-       exclusive_read_bytes, read_and_index_bytes_max, history_revisions,
+       scrub_bytes_per_second, scrub_interval, audits, bounds, watch_limits, large_read_bytes,
+       load_bytes, slice_units, maintenance_interval, segment_bytes, commit_notice_delay,
+       state_machine, exclusive_read_bytes, read_and_index_bytes_max, history_revisions,
        history_revisions_interval, memory_bytes_max)
 
 void RecordFields(FieldValues& values, const kv::Transaction& object);

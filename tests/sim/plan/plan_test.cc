@@ -152,8 +152,8 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
           &Settings::slice_units, &Settings::work_unit_ns, &Settings::large_read_bytes,
           &Settings::large_reads_bytes_max, &Settings::exclusive_read_bytes,
           &Settings::backlog_bytes_max, &Settings::maintenance_interval_us,
-          &Settings::starts_from_index, &Settings::buggify, &Settings::compressed_bytes_min,
-          &Settings::value_file_bytes_min}) {
+          &Settings::scrub_interval_us, &Settings::starts_from_index, &Settings::buggify,
+          &Settings::compressed_bytes_min, &Settings::value_file_bytes_min}) {
       expected.*field = plan.settings.*field;
     }
     expected.reply_bytes_max = plan.settings.reply_bytes_max;  // ShrinkResponses

@@ -99,9 +99,53 @@ TEST_F(StateValuesTest, OnlyAnIndexOnlyStartMissesCorruption) {
 
   int steps = 1;
   absl::Status scrub;
-  while (steps < 20 && (scrub = state().Maintain({.scrub_bytes = 100'000})).ok()) ++steps;
+  while (steps < 20 && (scrub = state().Maintain({.scrub_bytes = 100'000}).status()).ok()) ++steps;
   EXPECT_EQ(steps, 5) << "each step resumes after the previous one";
   EXPECT_NE(scrub.message().find("table values_a"), std::string::npos) << scrub;
+}
+
+TEST_F(StateValuesTest, AScrubPassFindsCorruptionWhereverItBegins) {
+  Fill(50, 10'000);
+  ExecuteOnClosedFile(
+      "UPDATE values_a SET content = substr(content, 2) "
+      "WHERE id = (SELECT id FROM values_a ORDER BY id LIMIT 1 OFFSET 8)");
+  int found_by_first_step = 0;
+  for (std::uint64_t origin = 0; origin < 25; ++origin) {
+    ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());
+    const Maintenance step{.scrub_bytes = 50'000, .scrub_origin = origin};
+    absl::StatusOr<MaintenanceResult> result = state().Maintain(step);
+    found_by_first_step += result.ok() ? 0 : 1;
+    while (result.ok() && !result->ends_pass) result = state().Maintain(step);
+    EXPECT_TRUE(absl::IsDataLoss(result.status())) << origin;
+  }
+  EXPECT_GT(found_by_first_step, 0) << "a node that restarts after each step finds it too";
+}
+
+TEST_F(StateValuesTest, AScrubPassEndsAlthoughWritesAreFaster) {
+  Fill(20, 10'000);
+  for (const std::uint64_t origin : {0U, 3U}) {
+    const std::uint64_t rows = logged_.machine.revision().value;
+    std::uint64_t steps = 1;
+    while (!state().Maintain({.scrub_bytes = 50'000, .scrub_origin = origin}).value().ends_pass) {
+      ASSERT_LE(++steps, rows / 5 + 2);
+      for (int i = 0; i < 10; ++i) {
+        Put("new" + std::to_string(logged_.machine.revision().value), DrawBytes(random_, 10'000));
+      }
+      Checkpoint();
+    }
+    EXPECT_GE(steps, rows / 5);
+  }
+}
+
+TEST_F(StateValuesTest, MaintenanceReportsWorkUntilAllSpaceIsFreed) {
+  Fill(200, 10'000);
+  auto reader = StateReader::Open(directory_ / "state.db", "").value();
+  Fill(200, 10);
+  for (int step = 0; step < 10; ++step) EXPECT_TRUE(state().Maintain({}).value().has_space_to_free);
+  reader.reset();
+  for (int step = 0; state().Maintain({}).value().has_space_to_free; ++step) ASSERT_LT(step, 10);
+  EXPECT_EQ(std::filesystem::file_size(directory_ / "state.db-wal"), 0U);
+  EXPECT_LT(FileBytes(), 500'000U);
 }
 
 TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
@@ -111,7 +155,7 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
   Fill(1000, 10'000);
   EXPECT_LT(FileBytes(), full + full / 10);
   Fill(1000, 10);
-  for (int step = 0; step < 4; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  for (int step = 0; step < 4; ++step) ASSERT_EQ(state().Maintain({}).status(), absl::OkStatus());
   EXPECT_EQ(std::filesystem::file_size(directory_ / "state.db-wal"), 0U);
   EXPECT_LT(FileBytes(), full / 10);
   EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
@@ -137,12 +181,12 @@ TEST_F(StateValuesTest, AReaderSuspendsShrinkingAndReuse) {
   for (int i = 0; i < 100; ++i) Put(std::to_string(i), "");
   Checkpoint();
   const std::uint64_t pinned = state().size_bytes();
-  for (int step = 0; step < 5; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  for (int step = 0; step < 5; ++step) ASSERT_EQ(state().Maintain({}).status(), absl::OkStatus());
   EXPECT_EQ(state().size_bytes(), pinned);
   EXPECT_EQ(state().Space().value().reusable_bytes, 0U);
 
   reader.reset();
-  ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  ASSERT_EQ(state().Maintain({}).status(), absl::OkStatus());
   EXPECT_LT(FileBytes(), 1'200'000U);
 }
 
@@ -162,7 +206,7 @@ TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
   state().SetDiskFreeBytes(kDiskFreeBytes);
   for (int step = 0; FileBytes() > 2'000'000; ++step) {
     ASSERT_LT(step, 100);
-    ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+    ASSERT_EQ(state().Maintain({}).status(), absl::OkStatus());
     ASSERT_LT(wal_bytes(), kDiskFreeBytes);
   }
   ASSERT_EQ(Open(Data::kRows), absl::OkStatus());
