@@ -544,6 +544,10 @@ void Node::RejectStale(const Message& message) {
 
 void Node::Handle(NodeId from, const AppendEntries& request, Term) {
   Follower& follower = FollowLeader(from);
+  // The heartbeat that begins a round has no later commit index than the round's other messages.
+  const bool is_commit_notice = request.entries.empty() && request.round == follower.round &&
+                                follower.leader_commit &&
+                                request.leader_commit > *follower.leader_commit;
   follower.leader_commit =
       std::max(follower.leader_commit.value_or(Index()), request.leader_commit);
   follower.round = std::max(follower.round, request.round);
@@ -563,6 +567,11 @@ void Node::Handle(NodeId from, const AppendEntries& request, Term) {
                                              .promise = Promise(),
                                              .short_of_space = space_.is_short()});
     return;
+  }
+  if (is_commit_notice && previous.index <= follower.acknowledged &&
+      follower.matched <= request.leader_commit) {
+    CommitTo(follower.matched);
+    return;  // a response would only repeat the previous one, and wake the leader
   }
   Match(follower, Append(request.entries, previous), *follower.leader_commit);
   ProbeForPriorityTransfer();

@@ -86,6 +86,21 @@ TEST(CommitNoticeTest, IsDelayedOnlyWhileCommitsAreFrequent) {
   EXPECT_TRUE(follower.Find("frequent").has_value());
 }
 
+TEST(CommitNoticeTest, GetsNoResponse) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Run(Milliseconds(50));
+  replicas.Submit(leader, kv::Transact{.transaction = kv::PutTransaction("k", "v")});
+  int responses = 0;
+  while (!replicas.network().empty()) {
+    responses +=
+        std::holds_alternative<raft::AppendEntriesReply>(replicas.network().front().body) ? 1 : 0;
+    replicas.DeliverNext();
+  }
+  EXPECT_TRUE(replicas.replica(leader % 3 + 1).machine().Find("k").has_value());
+  EXPECT_EQ(responses, 2) << "each follower acknowledges only the entry";
+}
+
 TEST(OnlyVoterTest, LeadsImmediately) {
   Replicas replicas(1);
   replicas.Run(Milliseconds(10));
