@@ -17,9 +17,11 @@ namespace {
 // The link's thread writes anything larger, because the caller runs the Raft core.
 constexpr std::uint64_t kInlineWriteBytesMax = 256 << 10;
 
-// The ping timeout of a kSequence link, in election timeouts. A ping queues behind large messages, and a saturated
-// connection is not dead. The kMessages link detects a dead peer for both.
-constexpr std::int64_t kSequencePingTimeouts = 10;
+// The pings of a kSequence link, in election timeouts. The kMessages link detects a dead peer for both, so they are
+// rare, but still keep the peer's port from sending its own. A ping queues behind large messages, and a saturated
+// connection is not dead.
+constexpr std::int64_t kSequencePingInterval = 4;
+constexpr std::int64_t kSequencePingTimeout = 7;
 
 // The initial backoff after PeerAppeared(): a starting node connects to its peers just before it listens.
 constexpr Duration kBackoffAfterAppearance = Milliseconds(2);
@@ -160,8 +162,11 @@ void PeerLink::Run() {
 }
 
 std::string PeerLink::Serve(const std::string& address) {
-  const std::int64_t timeouts = kind_ == LinkKind::kSequence ? kSequencePingTimeouts : 1;
-  PeerStream stream(address, options_, options_.election_timeout * timeouts);
+  const bool is_sequence = kind_ == LinkKind::kSequence;
+  const Duration unit = options_.election_timeout;
+  PeerStream stream(address, options_,
+                    {.interval = unit * (is_sequence ? kSequencePingInterval : 1),
+                     .timeout = unit * (is_sequence ? kSequencePingTimeout : 1)});
   const net::MutexLock writing(writing_);
   {
     const net::MutexLock lock(mutex_);

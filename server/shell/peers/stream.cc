@@ -39,10 +39,9 @@ std::string_view WithoutScheme(std::string_view address) {
 
 }  // namespace
 
-PeerStream::PeerStream(const std::string& address, const PeerTransportOptions& options,
-                       Duration ping_timeout)
-    : ping_interval_(options.election_timeout.ns),
-      ping_timeout_(ping_timeout.ns),
+PeerStream::PeerStream(const std::string& address, const PeerTransportOptions& options, Pings pings)
+    : ping_interval_(pings.interval.ns),
+      ping_timeout_(pings.timeout.ns),
       wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   const absl::StatusOr<Address> parsed = ParseAddress(WithoutScheme(address));
   Check(parsed.status());
@@ -82,7 +81,8 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
   }
   call_.KeepOpen(std::move(headers), net::kAnswerKey);
   connection_->Begin(net::kExchangeMethod, &call_);
-  due_ = Clock::now() + std::chrono::nanoseconds(options.backoff_max.ns) + 2 * ping_interval_;
+  due_ = Clock::now() +
+         std::chrono::nanoseconds((options.backoff_max + options.election_timeout * 2).ns);
   Check(connection_->Flush());
 }
 
@@ -96,6 +96,11 @@ std::size_t PeerStream::Write(const std::vector<raft::Message>& messages) {
     batch.add_messages(net::EncodeMessage(message));
   }
   connection_->Send(batch, &call_);
+  // A ping that is almost due shares this write, which saves a wake-up on each side.
+  if (const Clock::time_point now = Clock::now();
+      !awaits_response_ && now + ping_interval_ / 8 >= due_) {
+    Ping(now);
+  }
   Check(connection_->Flush());
   return batch.ByteSizeLong();
 }
@@ -137,10 +142,14 @@ void PeerStream::KeepAlive(bool received) {
   } else if (now >= due_ && awaits_response_) {
     Fail("timed out");
   } else if (now >= due_) {
-    connection_->Ping();
-    awaits_response_ = true;
-    due_ = now + ping_timeout_;
+    Ping(now);
   }
+}
+
+void PeerStream::Ping(Clock::time_point now) {
+  connection_->Ping();
+  awaits_response_ = true;
+  due_ = std::max(now, due_) + ping_timeout_;
 }
 
 void PeerStream::Wake() const { eventfd_write(wake_, 1); }

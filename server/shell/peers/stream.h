@@ -20,10 +20,15 @@ namespace lockstep::server {
 // Used by one thread at a time, except for Wake().
 class PeerStream {
  public:
-  // Resolves the host and connects, which blocks. Sets failure() on an error. `ping_timeout` applies once the peer has
-  // accepted the stream.
-  PeerStream(const std::string& address, const PeerTransportOptions& options,
-             Duration ping_timeout);
+  // The stream pings after `interval` without input, and fails after `timeout` more.
+  struct Pings {
+    Duration interval;
+    Duration timeout;
+  };
+
+  // Resolves the host and connects, which blocks. Sets failure() on an error. `pings` apply once the peer has accepted
+  // the stream.
+  PeerStream(const std::string& address, const PeerTransportOptions& options, Pings pings);
   ~PeerStream();
 
   PeerStream(const PeerStream&) = delete;
@@ -56,6 +61,7 @@ class PeerStream {
 
   void Connect(const Address& address, const PeerTransportOptions& options);
   void KeepAlive(bool received);
+  void Ping(Clock::time_point now);
   // The first failure counts.
   void Fail(const std::string& why);
   void Check(const absl::Status& status);

@@ -44,7 +44,7 @@ struct PeerTransportOptions {
   // than max is reopened immediately.
   Duration backoff_min = Milliseconds(100);
   Duration backoff_max = Milliseconds(500);
-  // Serves as both the interval and the timeout of pings, which idle streams send too.
+  // Determines the interval and the timeout of pings, which idle streams send too.
   Duration election_timeout = Milliseconds(1000);
   // Reports that appends or a snapshot to `peer` were lost, and that more may be sent. Called on any thread, also
   // inside Send(), so it must be thread-safe and only enqueue. Never called after Shutdown() has returned.
