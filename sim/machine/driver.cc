@@ -496,7 +496,7 @@ DiskSpace SimDriver::Files::Space() const {
   return space;
 }
 
-void SimDriver::PollDiskSpace() {
+void SimDriver::PollDiskSpace(Execution) {
   machine_.process().Post({}, [this] { Deliver(files_.Space()); });
 }
 

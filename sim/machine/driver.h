@@ -30,7 +30,7 @@ class SimDriver final : public server::ReplicaLoop {
   // Handles all that is queued or due, unless the core thread is paused, busy or stopped.
   void Run();
   void ScheduleTimer();
-  void PollDiskSpace() override;
+  void PollDiskSpace(Execution execution) override;
   // lockstepd measures the free space after each write. This does so only if the disk, a quota or the memory sets a limit.
   void PollDiskSpaceIfLow();
   // Stops admitting requests, drains for at most `timeout`, and calls `done` with whether the drain completed.

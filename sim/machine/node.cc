@@ -222,7 +222,7 @@ void SimNode::Deliver(SimDriver::ReplicaInput input) {
 
 void SimNode::PollDiskSpace() {
   if (running()) {
-    driver_->PollDiskSpace();
+    driver_->PollDiskSpace(SimDriver::Execution::kEnqueueOnly);
   }
 }
 

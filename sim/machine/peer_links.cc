@@ -161,7 +161,20 @@ void SimPeerLinks::Redial() {
       }
     }
   }
+  SignalChanges();
   machine_.process().Post(config_.election_timeout / 2, [this] { Redial(); });
+}
+
+void SimPeerLinks::SignalChanges() {
+  std::vector<NodeId> connected;
+  for (const server::PeerLinkStats& link : Stats()) {
+    if (link.connected) {
+      connected.push_back(link.peer);
+    }
+  }
+  if (std::exchange(connected_, connected) != connected) {
+    machine_.services().context().directory->changes().Notify();
+  }
 }
 
 // A process that is not the expected peer still learns who has connected to it.

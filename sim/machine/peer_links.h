@@ -55,6 +55,7 @@ class SimPeerLinks final : public server::PeerLinks {
   void Announce(NodeId machine, bool is_open) const;
   void Reconnect();
   void Redial();
+  void SignalChanges();
   void IntroduceAt(const std::string& address);
 
   Machine& machine_;
@@ -62,6 +63,7 @@ class SimPeerLinks final : public server::PeerLinks {
   const net::PeerAddress self_;
   std::vector<server::PeerTarget> peers_;
   std::map<NodeId, PeerStream> streams_;
+  std::vector<NodeId> connected_;  // as of the last SignalChanges()
   bool reconnect_is_due_ = false;
 };
 

@@ -36,7 +36,7 @@ sim_tests = {
     'check/judge_test.cc', 'world/liveness_test.cc', 'machine/network_test.cc', 'machine/node_listener_test.cc', 'check/oracles_test.cc',
     'plan/plan_test.cc', 'base/scheduler_test.cc', 'report/trace_clients_test.cc', 'report/story_test.cc', 'check/verdicts_test.cc',
     'check/api_model_test.cc', 'check/checkers_test.cc', 'machine/narrow_link_test.cc',
-    'program/search_test.cc', 'workload/workloads_test.cc', 'world/world_test.cc'],
+    'program/search_test.cc', 'workload/workloads_test.cc', 'world/idle_test.cc', 'world/world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults/faults_test.cc'],
   'saturation' : ['world/index_memory_test.cc', 'world/saturation_test.cc'],

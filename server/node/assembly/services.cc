@@ -1,5 +1,7 @@
 #include "server/node/assembly/services.h"
 
+#include <utility>
+
 #include "server/node/etcd/member_service.h"
 #include "server/node/etcd/scans.h"
 #include "server/node/etcd/services.h"
@@ -80,7 +82,7 @@ rpc::Methods Services::PeerMethods() {
   return methods;
 }
 
-void Services::StartTasks(EventLog* log) {
+void Services::StartTasks(EventLog* log, OnHealthCheck on_health_check) {
   health_monitor_ = std::make_unique<HealthMonitor>(
       &context_, log,
       HealthMonitor::Callbacks{
@@ -92,7 +94,8 @@ void Services::StartTasks(EventLog* log) {
           .set_stalled =
               [this](bool stalled) {
                 run_([this, stalled] { client_guard_.SetStalled(stalled); });
-              }});
+              },
+          .checked = std::move(on_health_check)});
   address_keeper_ = std::make_unique<AddressKeeper>(&context_, log);
   claim_monitor_ = std::make_unique<ClaimMonitor>(
       &context_, [this] { run_([this] { client_guard_.EndStreams(); }); });

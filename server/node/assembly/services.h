@@ -32,6 +32,9 @@ inline constexpr char kKvServiceName[] = "lockstep.v1.Kv";
 // The methods run on their port's thread, and must not be called after this is destroyed.
 class Services {
  public:
+  // See HealthMonitor::Callbacks::checked.
+  using OnHealthCheck = decltype(HealthMonitor::Callbacks::checked);
+
   // `run` queues a task for the client port's thread. `context` must outlive this.
   Services(const ServiceContext* context, const etcd::RunOnPort& run);
 
@@ -51,7 +54,8 @@ class Services {
   rpc::Methods PeerMethods();
 
   // REQUIRES: the client port runs; `log` outlives the tasks.
-  void StartTasks(EventLog* log);
+  void StartTasks(
+      EventLog* log, OnHealthCheck on_health_check = [](const std::optional<Status>&) {});
 
   const BackupScheduler& backups() const { return backups_; }
 

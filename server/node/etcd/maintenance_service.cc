@@ -178,7 +178,7 @@ absl::Status ServeFromStatus(CallPtr& call) {
     return MalformedRequest();
   }
   // An operator who has freed disk space sees the effect without waiting for the next poll.
-  call->node.dispatcher->PollDiskSpace();
+  call->node.dispatcher->PollDiskSpace(Dispatcher::Execution::kEnqueueOnly);
   RespondFromStatus(call, [request](UnaryCall& done, const lockstep::Status& status) {
     Response response;
     FillHeader(done.node, status.summary.revision, response.mutable_header());

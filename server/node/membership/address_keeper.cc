@@ -43,54 +43,56 @@ AddressKeeper::AddressKeeper(const ServiceContext* node, EventLog* log)
     : node_(*node),
       settings_(*node->settings),
       log_(*log),
+      discovery_interval_(kDiscoveryIntervalMin),
+      next_discovery_(node->Now() + kDiscoveryIntervalMin),
+      next_try_(node->Now() + kTick),
       stop_(*node->environment),
-      task_(node->environment->Spawn("address-keeper", [this] { Run(); })) {}
+      task_(*node->environment, "address-keeper", kTick, {&node->directory->changes()},
+            [this] { return Poll(); }) {}
 
-void AddressKeeper::Run() {
-  bool is_correct = false;
-  Duration discovery_interval = kDiscoveryIntervalMin;
-  Instant next_discovery = node_.Now() + discovery_interval;
-  Instant next_try = node_.Now();
-  while (stop_.Sleep(is_correct ? kDiscoveryIntervalMin : kTick)) {
-    UpdateAliases();
-    if (node_.Now() >= next_discovery) {
-      discovery_interval = DiscoverMembers()
-                               ? kDiscoveryIntervalMin
-                               : std::min(discovery_interval * 2, kDiscoveryIntervalMax);
-      next_discovery = node_.Now() + discovery_interval;
+Instant AddressKeeper::Poll() {
+  Instant next = UpdateAliases() ? Instant::Never() : node_.Now() + kDiscoveryIntervalMin;
+  if (DisconnectedPeers().empty()) {
+    discovery_interval_ = kDiscoveryIntervalMin;
+    next_discovery_ = std::min(next_discovery_, node_.Now() + discovery_interval_);
+  } else {
+    if (node_.Now() >= next_discovery_) {
+      DiscoverMembers();
+      discovery_interval_ = std::min(discovery_interval_ * 2, kDiscoveryIntervalMax);
+      next_discovery_ = node_.Now() + discovery_interval_;
     }
-    if (!is_correct && node_.Now() >= next_try) {
-      is_correct = CorrectOwnEntry();
-      next_try = node_.Now() + kTick * (1 << tries_);
-    }
+    next = std::min(next, next_discovery_);
   }
+  if (!is_correct_ && node_.Now() >= next_try_) {
+    is_correct_ = CorrectOwnEntry();
+    next_try_ = node_.Now() + kTick * (1 << tries_);
+  }
+  return is_correct_ ? next : std::min(next, next_try_);
 }
 
 // ---- Other members
 
-bool AddressKeeper::DiscoverMembers() {
-  const auto missing = [this] {
-    std::set<NodeId> nodes;
-    for (const PeerLinkStats& link : node_.links()) {
-      if (!link.connected) {
-        nodes.insert(link.peer);
-      }
+std::set<NodeId> AddressKeeper::DisconnectedPeers() const {
+  std::set<NodeId> nodes;
+  for (const PeerLinkStats& link : node_.links()) {
+    if (!link.connected) {
+      nodes.insert(link.peer);
     }
-    return nodes;
-  };
-  const auto learn = [&](std::uint64_t node, const std::string& address) {
-    if (!address.empty() && missing().count({node}) != 0) {
+  }
+  return nodes;
+}
+
+void AddressKeeper::DiscoverMembers() {
+  const auto learn = [this](std::uint64_t node, const std::string& address) {
+    if (!address.empty() && DisconnectedPeers().contains({node})) {
       node_.directory->SetDiscovered({node}, address);
     }
   };
-  if (missing().empty()) {
-    return true;
-  }
   const std::optional<Status> own = node_.dispatcher->GetStatusNow(Milliseconds(500));
   const std::uint64_t origin = own ? own->membership.membership.origin.value : 0;
   for (const Endpoint& endpoint : EndpointsToQuery()) {
     if (stop_.is_set()) {
-      return true;
+      return;
     }
     std::optional<v1::StatusResponse> status =
         GetStatus(endpoint.address, endpoint.is_peer ? Port::kPeers : Port::kClients);
@@ -107,7 +109,6 @@ bool AddressKeeper::DiscoverMembers() {
       learn(member.node_id(), member.reached_at());
     }
   }
-  return false;
 }
 
 std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
@@ -143,10 +144,10 @@ std::vector<std::string> AddressKeeper::DiscoveredPeers() const {
       .value_or(std::vector<std::string>());
 }
 
-void AddressKeeper::UpdateAliases() {
+bool AddressKeeper::UpdateAliases() {
   std::vector<PeerTarget> peers = node_.directory->Peers();
   if (peers == resolved_peers_) {
-    return;
+    return true;
   }
   AddressMatcher matcher(*node_.environment, AddressMatcher::kTimeoutWhileRunning);
   PeerDirectory::Aliases aliases;
@@ -162,6 +163,7 @@ void AddressKeeper::UpdateAliases() {
     node_.directory->SetAliases(std::move(aliases));
     resolved_peers_ = std::move(peers);
   }
+  return matcher.status().ok();
 }
 
 // ---- This node

@@ -16,7 +16,6 @@
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_ADDRESS_KEEPER_H_
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -28,6 +27,7 @@
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
+#include "server/node/runtime/polling_task.h"
 #include "server/node/runtime/service_context.h"
 #include "server/node/runtime/tasks.h"
 
@@ -61,16 +61,17 @@ class AddressKeeper {
   // The two ports of a node may have different certificates.
   enum class Port : std::uint8_t { kPeers, kClients };
 
-  void Run();
+  // Returns the time of the next call, in case the directory does not change.
+  Instant Poll();
 
   // ---- Other members
-  // Returns true if all members are connected.
-  bool DiscoverMembers();
+  std::set<NodeId> DisconnectedPeers() const;
+  void DiscoverMembers();
   std::vector<Endpoint> EndpointsToQuery() const;
   // Returns the result of DiscoverPeers(), or no addresses if it fails.
   std::vector<std::string> DiscoveredPeers() const;
-  // Resolves the peers' addresses if they have changed, and sets the directory's aliases.
-  void UpdateAliases();
+  // Resolves the peers' addresses if they have changed, and sets the directory's aliases. Returns false if that failed.
+  bool UpdateAliases();
 
   // ---- This node
   // Returns true if no further attempt is needed until the next start.
@@ -96,11 +97,16 @@ class AddressKeeper {
 
   std::vector<PeerTarget> resolved_peers_;  // as of the last successful UpdateAliases()
 
+  Duration discovery_interval_;
+  Instant next_discovery_;
+
+  bool is_correct_ = false;  // this node's entry needs no further try
+  Instant next_try_;
   int tries_ = 0;         // to correct the member list
   Index tried_at_index_;  // of the configuration at the last try
 
   StopSignal stop_;
-  std::unique_ptr<net::Task> task_;  // declared last, because it uses the other members
+  PollingTask task_;  // declared last, because it uses the other members
 };
 
 }  // namespace lockstep::server

@@ -132,6 +132,13 @@ bool HasStartedMemberAt(AddressMatcher& matcher, const raft::Membership& members
   });
 }
 
+// The same, if it is listed with exactly this spelling.
+bool ListsStartedMemberAt(const raft::Membership& membership, const std::string& address) {
+  return std::ranges::any_of(membership.members, [&](const auto& each) {
+    return each.second.incarnation != Incarnation() && each.second.peer_address == address;
+  });
+}
+
 // Rule 4: whether the node with the status `own` must stop serving because of the node with the status `other`.
 bool IsClaimedBy(AddressMatcher& matcher, const Status& own, const v1::StatusResponse& other) {
   const raft::Membership& membership = own.membership.membership;
@@ -378,34 +385,41 @@ ClaimMonitor::ClaimMonitor(const ServiceContext* node, std::function<void()> on_
     : node_(*node),
       on_claimed_(std::move(on_claimed)),
       task_(*node->environment, "claims", node->thresholds.health_interval,
-            PeriodicTask::First::kAfterPause, [this] { Check(); }) {}
+            {&node->directory->changes()}, [this] { return Check(); }) {}
 
-void ClaimMonitor::Check() {
+Instant ClaimMonitor::Check() {
   if (node_.Now() < next_query_) {
-    return;
+    return next_query_;
   }
   std::set<std::string> addresses = node_.directory->TakeCallers();
   for (const auto& [address, expires] : claimants_) {
     addresses.insert(address);
   }
-  const std::optional<Status> own =
-      addresses.empty() ? std::nullopt : node_.dispatcher->GetStatusNow(kClaimQueryTimeout);
+  if (addresses.empty()) {
+    return Instant::Never();
+  }
+  const std::optional<Status> own = node_.dispatcher->GetStatusNow(kClaimQueryTimeout);
   if (!own) {
-    return;
+    return node_.Now();
   }
   if (!matcher_ || node_.Now() >= matcher_expires_) {
     matcher_.emplace(*node_.environment, AddressMatcher::kTimeoutWhileRunning);
     matcher_expires_ = node_.Now() + kResolvedNamesLast;
   }
   AddressMatcher& matcher = *matcher_;
+  Instant next_check = Instant::Never();
   for (const std::string& address : addresses) {
     if (!claimants_.contains(address) &&
         HasStartedMemberAt(matcher, own->membership.membership, address)) {
+      if (!ListsStartedMemberAt(own->membership.membership, address)) {
+        next_check = std::min(next_check, matcher_expires_);  // the match may depend on DNS
+      }
       continue;
     }
     const auto other = rpc::QueryStatus(*node_.peer_transport, address,
                                         {.deadline = node_.Now() + kClaimQueryTimeout});
     next_query_ = node_.Now() + kClaimQueryInterval;
+    next_check = std::min(next_check, next_query_);
     if (other.ok() && IsClaimedBy(matcher, *own, *other)) {
       claimants_[address] =
           other->leader_id() != 0 ? Instant::Never() : node_.Now() + kLeaderlessClaimLasts;
@@ -420,6 +434,7 @@ void ClaimMonitor::Check() {
   if (!claimants_.empty() && !was_claimed) {
     on_claimed_();
   }
+  return next_check;
 }
 
 }  // namespace lockstep::server

@@ -30,8 +30,8 @@
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
 #include "server/node/membership/launcher.h"
+#include "server/node/runtime/polling_task.h"
 #include "server/node/runtime/service_context.h"
-#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 
@@ -73,7 +73,8 @@ class ClaimMonitor {
   ClaimMonitor(const ServiceContext* node, std::function<void()> on_claimed);
 
  private:
-  void Check();
+  // Returns the time of the next check, in case the directory does not change.
+  Instant Check();
 
   const ServiceContext& node_;
   const std::function<void()> on_claimed_;
@@ -84,7 +85,7 @@ class ClaimMonitor {
   std::optional<AddressMatcher> matcher_;  // kept, so that not every check queries DNS
   Instant matcher_expires_;
 
-  PeriodicTask task_;
+  PollingTask task_;
 };
 
 }  // namespace lockstep::server

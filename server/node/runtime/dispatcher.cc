@@ -173,11 +173,12 @@ void Dispatcher::Reject(Control& control) {
   }
 }
 
-std::optional<Status> Dispatcher::GetStatusNow(Duration timeout) {
+std::optional<Status> Dispatcher::GetStatusNow(Duration timeout, Execution execution) {
   const Promise<std::optional<Status>> result(environment_);
-  GetStatus([result](const Status* status) {
+  const auto done = [result](const Status* status) {
     result.Set(status == nullptr ? std::nullopt : std::optional(*status));
-  });
+  };
+  Enqueue(StatusQuery{done, execution});
   return result.Take(environment_.Now() + timeout).value_or(std::nullopt);
 }
 

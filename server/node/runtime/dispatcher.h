@@ -27,6 +27,7 @@
 #include "server/node/base/cancel_token.h"
 #include "server/node/runtime/activity_table.h"
 #include "server/node/runtime/defragmenter.h"
+#include "server/node/runtime/polling_task.h"
 #include "server/node/runtime/sync_times.h"
 #include "server/node/runtime/tasks.h"
 
@@ -164,7 +165,8 @@ class Dispatcher {
     Enqueue(Inspection{std::move(step), pause});
   }
   // Blocks for the status. Returns nullopt on timeout or after a stop. REQUIRES: not on the core thread.
-  std::optional<Status> GetStatusNow(Duration timeout);
+  std::optional<Status> GetStatusNow(Duration timeout,
+                                     Execution execution = Execution::kEnqueueOnly);
 
   // Whether a linearizable read succeeds within `timeout`, or fails only for overload. Not on the core thread.
   bool CanRead(Duration timeout);
@@ -182,7 +184,7 @@ class Dispatcher {
   void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }
 
   // Reports the free disk space to the replica, which also learns it with each write.
-  virtual void PollDiskSpace() = 0;
+  virtual void PollDiskSpace(Execution execution) = 0;
 
   MemoryLedger& memory() const { return memory_; }
   AdmissionCounts admission() const;
@@ -205,11 +207,15 @@ class Dispatcher {
   // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }
   ActivityTable& activity() { return activity_; }
+  // Signals that the replica's status may have changed, other than by a heartbeat. It is repeated while entries or
+  // checkpoints are in flight, since the status then also depends on the time.
+  ChangeSignal& changes() { return changes_; }
 
   // ---- Control inputs that services queue for the core thread
 
   struct StatusQuery {
     StatusCallback done;
+    Execution execution = Execution::kEnqueueOnly;
   };
   struct Inspection {
     std::function<bool(const Replica*)> step;
@@ -316,6 +322,7 @@ class Dispatcher {
   MemoryLedger& memory_;
   SyncTimes log_syncs_{environment_};
   ActivityTable activity_{environment_};
+  ChangeSignal changes_{environment_};
 
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;

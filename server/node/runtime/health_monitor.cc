@@ -14,6 +14,9 @@ namespace {
 
 constexpr Duration kDropLogInterval = Seconds(1);
 
+// An idle node still polls, after this many health intervals: nothing signals that another program fills the disk.
+constexpr int kIdleIntervals = 10;
+
 // In election timeouts. They allow for members that start at different times, and for elections.
 constexpr int kUnreachableAfter = 5;
 constexpr int kNoLeaderAfter = 10;
@@ -41,11 +44,21 @@ HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callback
       log_(*log),
       callbacks_(std::move(callbacks)),
       task_(*node->environment, "health", node->thresholds.health_interval,
-            PeriodicTask::First::kImmediately, [this] {
-              node_.dispatcher->PollDiskSpace();
-              CheckLinks();
-              CheckStatus();
-            }) {}
+            {&node->dispatcher->changes(), &node->directory->changes()},
+            [this] { return Poll(); }) {}
+
+Instant HealthMonitor::Poll() {
+  constexpr auto kInline = Dispatcher::Execution::kMayRunInline;
+  node_.dispatcher->PollDiskSpace(kInline);
+  CheckLinks();
+  const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500), kInline);
+  CheckStatus(status);
+  callbacks_.checked(status);
+  const bool is_settled =
+      status && serving_ && !status->short_of_space &&
+      std::ranges::all_of(links_, [](const auto& each) { return each.second.logged; });
+  return is_settled ? node_.Now() + node_.thresholds.health_interval * kIdleIntervals : node_.Now();
+}
 
 void HealthMonitor::CheckLinks() {
   const auto now = node_.Now();
@@ -80,8 +93,7 @@ void HealthMonitor::CheckLinks() {
   }
 }
 
-void HealthMonitor::CheckStatus() {
-  const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
+void HealthMonitor::CheckStatus(const std::optional<Status>& status) {
   if (status) {
     log_.SetContext(status->term, status->role);
     CheckSessions(*status);

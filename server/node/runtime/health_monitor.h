@@ -1,4 +1,5 @@
 // Polls a running node for conditions that no event reports: peer connections, the loss of the leader, and readiness.
+// It has the only regular timer of an idle node, so other checks that must poll share it (Callbacks::checked).
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_
@@ -6,12 +7,13 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "core/replica.h"
 #include "server/node/base/event_log.h"
+#include "server/node/runtime/polling_task.h"
 #include "server/node/runtime/service_context.h"
-#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 
@@ -24,6 +26,8 @@ class HealthMonitor {
     std::function<void()> lost_leader;
     // Whether the node does not lead, and a log sync has been in flight for the disk stall timeout.
     std::function<void(bool)> set_stalled;
+    // Called after each poll, with the replica's status if it has responded. Must not block.
+    std::function<void(const std::optional<Status>&)> checked;
   };
 
   // `node` and `log` must outlive the monitor.
@@ -38,8 +42,10 @@ class HealthMonitor {
     std::uint64_t dropped = 0;  // messages
   };
 
+  // Returns the time of the next poll, in case nothing changes.
+  Instant Poll();
   void CheckLinks();
-  void CheckStatus();
+  void CheckStatus(const std::optional<Status>& status);
   // On the leader, warns when client sessions approach their limit.
   void CheckSessions(const Status& status);
   void LogDiagnostics(const Status& status);
@@ -56,7 +62,7 @@ class HealthMonitor {
   bool stalled_ = false;
   bool many_sessions_ = false;  // CheckSessions() has warned
 
-  PeriodicTask task_;
+  PollingTask task_;
 };
 
 }  // namespace lockstep::server

@@ -5,6 +5,7 @@ node_runtime_src = files(
   'dispatcher.cc',
   'health_monitor.cc',
   'peer_directory.cc',
+  'polling_task.cc',
   'replica_loop.cc',
   'request_scheduler.cc',
   'request_trace.cc',

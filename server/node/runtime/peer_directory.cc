@@ -64,7 +64,10 @@ std::set<std::string> PeerDirectory::TakeCallers() {
 void PeerDirectory::SetClaim(std::string claim) {
   const net::MonitorLock lock(*monitor_);
   is_claimed_ = !claim.empty();
-  claim_ = std::move(claim);
+  if (claim_ != claim) {
+    claim_ = std::move(claim);
+    changes_.Notify();
+  }
 }
 
 std::string PeerDirectory::claim() const {
@@ -165,6 +168,7 @@ void PeerDirectory::UpdateTransport() {
   if (transport_ != nullptr) {
     transport_->SetPeers(PeersLocked());
   }
+  changes_.Notify();
 }
 
 }  // namespace lockstep::server

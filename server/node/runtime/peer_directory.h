@@ -24,6 +24,7 @@
 #include "net/environment.h"
 #include "net/introduction.h"
 #include "server/node/base/settings.h"
+#include "server/node/runtime/polling_task.h"
 
 namespace lockstep::server {
 
@@ -78,7 +79,14 @@ class PeerDirectory {
   // `configured` holds the members in this node's settings, and may be empty.
   PeerDirectory(NodeId self, const std::map<NodeId, Member>& configured,
                 net::Environment& environment)
-      : self_(self), configured_(configured), monitor_(environment.NewMonitor()) {}
+      : self_(self),
+        configured_(configured),
+        monitor_(environment.NewMonitor()),
+        changes_(environment) {}
+
+  // Signals a change of the membership, of an address, of an inbound stream or of the claim. The transport notifies it
+  // when a link connects or disconnects.
+  ChangeSignal& changes() { return changes_; }
 
   // Calls `transport->SetPeers()` now and after each change. Null detaches the transport.
   void SetTransport(PeerLinks* transport);
@@ -131,6 +139,7 @@ class PeerDirectory {
   const NodeId self_;
   const std::map<NodeId, Member> configured_;
   const std::unique_ptr<net::Monitor> monitor_;
+  ChangeSignal changes_;
   PeerLinks* transport_ ABSL_GUARDED_BY(monitor_) = nullptr;
   raft::Membership membership_ ABSL_GUARDED_BY(monitor_);
   std::map<NodeId, std::string> discovered_ ABSL_GUARDED_BY(monitor_);  // members only

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/kv/machine/machine.h"
+#include "core/raft/node.h"
 
 namespace lockstep::server {
 namespace {
@@ -207,6 +208,22 @@ void ReplicaLoop::CarryOut(Effects& effects) {
     Fail(storage::LostValueError());
   } else if (!effects.values_wanted.empty()) {
     LoadValues(std::move(effects.values_wanted));
+  }
+  SignalChanges(effects);
+}
+
+void ReplicaLoop::SignalChanges(const Effects& effects) {
+  const raft::Node& node = replica_.node();
+  Position position{node.current_term(), node.leader(), replica_.machine().applied_index()};
+  if (node.role() == raft::Role::kLeader) {
+    for (const auto& [peer, progress] : node.peers()) {
+      position.matched += progress.match_index().value;
+    }
+  }
+  const Index known = std::max(node.log().last_index(), node.leader_commit().value_or(Index()));
+  if (std::exchange(signaled_, position) != position || position.applied < known ||
+      state_writes_in_flight_ > 0 || !effects.events.empty()) {
+    changes().Notify();
   }
 }
 

@@ -5,6 +5,7 @@
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <variant>
 #include <vector>
@@ -104,6 +105,18 @@ class ReplicaLoop : public Dispatcher {
   void TickAndFlush();
   void StartWaitingRequests();
   void ContinueDrain();
+  // See Dispatcher::changes().
+  void SignalChanges(const Effects& effects);
+
+  // Stays the same while a member only exchanges heartbeats.
+  struct Position {
+    Term term;
+    NodeId leader;
+    Index applied;
+    std::uint64_t matched = 0;  // the sum of the followers' match indexes
+
+    friend bool operator==(const Position&, const Position&) = default;
+  };
 
   const Duration poll_interval_;
   Replica replica_;
@@ -111,6 +124,7 @@ class ReplicaLoop : public Dispatcher {
   Instant replica_deadline_ = Instant::Never();
   Instant next_poll_ = Instant::Never();
   std::size_t state_writes_in_flight_ = 0;
+  Position signaled_;
   std::optional<Drain> drain_;
   bool has_drained_ = false;
 };

@@ -96,7 +96,7 @@ struct ServiceThresholds {
   std::size_t renewals_in_flight = 500;
   // Snapshot bytes per message, as in etcd.
   std::size_t snapshot_message_bytes = 32 << 10;
-  // How often readiness and free disk space are checked.
+  // How often readiness and free disk space are checked, unless the node is healthy and idle.
   Duration health_interval = Milliseconds(100);
   // The number of concurrent password hashes, and the capacity of their queue.
   std::size_t password_tasks = 1;

@@ -271,7 +271,7 @@ int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Outp
                {Field("setting", name), Field("value", value),
                 Field("memory_bytes_max", settings.memory_bytes_max)});
   }
-  const std::unique_ptr<PeriodicTask> purger = StartMemoryPurger(settings.memory_bytes_max);
+  StartMemoryPurger(settings.memory_bytes_max);
   if (settings.etcd) {
     LogFlags(*settings.etcd, log);
   }

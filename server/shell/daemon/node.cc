@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/system_environment.h"
 #include "server/node/assembly/services.h"
 #include "server/node/base/contact.h"
 #include "server/node/native/cluster_service.h"
@@ -28,6 +29,7 @@ namespace {
 constexpr Duration kServerGrace = Seconds(1);
 
 constexpr Duration kPortProbeInterval = Seconds(5);
+constexpr Duration kCertificateReloadInterval = Seconds(1);
 
 using Failure = std::optional<StartFailure>;
 
@@ -66,10 +68,20 @@ class Node::Impl {
     if (Failure failure = StartEndpoints()) {
       return failure;
     }
-    services_->StartTasks(&log_);
-    monitor_ =
-        std::make_unique<Monitor>(&runtime_->context(), &peers_->service(), certificates_.get(),
-                                  [this] { return refused_connections(); });
+    monitor_ = std::make_unique<Monitor>(&runtime_->context(), &peers_->service(),
+                                         [this] { return refused_connections(); });
+    services_->StartTasks(&log_, [this](const std::optional<Status>& status) {
+      monitor_->Check(status);
+      if (status) {
+        status_page_->AddPointIfDue(*status);
+      }
+    });
+    if (certificates_->has_tls()) {
+      // Not part of the health checks, because reading a file may block.
+      certificate_task_.emplace(net::SystemEnvironment(), "certificates",
+                                kCertificateReloadInterval, PeriodicTask::First::kImmediately,
+                                [this] { certificates_->Poll(); });
+    }
     std::vector<PortWatch::Port> ports = {{"listen-peer", addresses_.peer}};
     if (addresses_.client.port != 0) {  // else clients have only Unix sockets
       ports.push_back({"listen-client", addresses_.client});
@@ -106,8 +118,9 @@ class Node::Impl {
     }
     status_page_->Stop();
     port_watch_.reset();
-    monitor_.reset();
+    certificate_task_.reset();
     services_->StopTasks();
+    monitor_.reset();
     if (timeout.ns > 0) {
       TransferLeadershipBeforeStop(runtime_->context(), log_, timeout / 2);
     }
@@ -243,6 +256,7 @@ class Node::Impl {
   std::unique_ptr<PeerEndpoint> peers_;
   std::unique_ptr<ClientEndpoint> clients_;
   std::unique_ptr<Monitor> monitor_;
+  std::optional<PeriodicTask> certificate_task_;
   std::unique_ptr<PortWatch> port_watch_;
 };
 

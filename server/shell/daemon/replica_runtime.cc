@@ -141,6 +141,7 @@ PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls,
       started->ConnectionRefused(peer);
     }
   };
+  options.on_connection_changed = [this] { directory_.changes().Notify(); };
   return options;
 }
 

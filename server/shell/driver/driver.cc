@@ -55,6 +55,13 @@ std::size_t PeerBytes(const std::vector<Driver::Input>& inputs) {
   return bytes;
 }
 
+Driver::Execution ExecutionOf(const Driver::Control& control) {
+  if (const auto* query = std::get_if<Driver::StatusQuery>(&control)) {
+    return query->execution;
+  }
+  return Driver::Execution::kEnqueueOnly;
+}
+
 }  // namespace
 
 Instant Driver::Now() {
@@ -101,9 +108,11 @@ void Driver::Enqueue(std::vector<ClientRequest> requests, Execution execution) {
 }
 
 void Driver::Enqueue(Control control) {
-  Input input = std::move(control);
-  if (!inbox_.Put(std::move(input))) {
-    Reject(input);
+  const Execution execution = ExecutionOf(control);
+  std::vector<Input> inputs;
+  inputs.emplace_back(std::move(control));
+  if (!Deliver(&inputs, execution)) {
+    Reject(inputs.front());
   }
 }
 
@@ -143,7 +152,11 @@ void Driver::MessagesLost(NodeId peer) { inbox_.Put(LostMessages{peer}); }
 
 void Driver::ConnectionRefused(NodeId peer) { inbox_.Put(RefusedConnection{peer}); }
 
-void Driver::PollDiskSpace() { inbox_.Put(disk_->Space()); }
+void Driver::PollDiskSpace(Execution execution) {
+  std::vector<Input> inputs;
+  inputs.emplace_back(disk_->Space());
+  Deliver(&inputs, execution);
+}
 
 QueueLengths Driver::queues() const {
   QueueLengths lengths{admission()};
@@ -223,7 +236,8 @@ void Driver::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> e
 
 void Driver::Observe(const std::vector<Event>& events) {
   const Instant now = Now();
-  const bool sample = now - last_sample_ >= kSampleInterval;
+  const bool sample =
+      now - last_sample_ >= kSampleInterval && changes().count() != sampled_changes_;
   if (events.empty() && !sample) {
     return;
   }
@@ -233,6 +247,7 @@ void Driver::Observe(const std::vector<Event>& events) {
   }
   if (sample) {
     last_sample_ = now;
+    sampled_changes_ = changes().count();
     observer_->OnSample(status);
   }
 }

@@ -103,7 +103,7 @@ class Driver final : public ReplicaLoop {
   // Reports that `peer` refused a connection, so its process is probably down. Thread-safe.
   void ConnectionRefused(NodeId peer);
 
-  void PollDiskSpace() override;
+  void PollDiskSpace(Execution execution) override;
 
   QueueLengths queues() const;
 
@@ -145,7 +145,9 @@ class Driver final : public ReplicaLoop {
   PeerSender* const sender_;
   DriverObserver* const observer_;
 
-  Instant last_sample_;  // owned by the core thread
+  // Owned by the core thread.
+  Instant last_sample_;
+  std::uint64_t sampled_changes_ = 0;  // changes().count() at that time
 
   std::atomic<bool> abandoned_ = false;  // skip the queued disk jobs
   std::atomic<bool> failed_ = false;

@@ -3,13 +3,11 @@
 #include <optional>
 #include <utility>
 
-#include "net/system_environment.h"
 #include "server/node/native/cluster_service.h"
 
 namespace lockstep::server {
 namespace {
 
-constexpr Duration kMonitorInterval = Milliseconds(100);
 constexpr Duration kMonitorWarningInterval = Seconds(1);
 
 constexpr Duration kRiskCheckInterval = Seconds(1);
@@ -18,19 +16,20 @@ constexpr int kChecksUntilWarning = 2;
 
 }  // namespace
 
-Monitor::Monitor(const ServiceContext* node, PeerService* peer_service, Certificates* certificates,
+Monitor::Monitor(const ServiceContext* node, PeerService* peer_service,
                  std::function<std::uint64_t()> refused_connections)
     : node_(*node),
       peer_service_(peer_service),
-      refused_connections_(std::move(refused_connections)),
-      peer_port_task_(*node->environment, "peer-port-risk", kRiskCheckInterval,
-                      PeriodicTask::First::kImmediately, [this] { CheckPeerPort(); }),
-      task_(net::SystemEnvironment(), "monitor", kMonitorInterval,
-            PeriodicTask::First::kImmediately, [this, certificates] {
-              LogRejectedMessages();
-              LogRefusedConnections();
-              certificates->Poll();
-            }) {}
+      refused_connections_(std::move(refused_connections)) {}
+
+void Monitor::Check(const std::optional<Status>& status) {
+  LogRejectedMessages();
+  LogRefusedConnections();
+  if (status && node_.Now() >= next_risk_check_) {
+    next_risk_check_ = node_.Now() + kRiskCheckInterval;
+    CheckPeerPort(*status);
+  }
+}
 
 void Monitor::LogRejectedMessages() {
   const PeerServiceStats stats = peer_service_->stats();
@@ -55,12 +54,8 @@ void Monitor::LogRefusedConnections() {
   }
 }
 
-void Monitor::CheckPeerPort() {
-  const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
-  if (!status) {
-    return;
-  }
-  const std::optional<v1::PeerPortRisk> risk = FindPeerPortRisk(node_, *status);
+void Monitor::CheckPeerPort(const Status& status) {
+  const std::optional<v1::PeerPortRisk> risk = FindPeerPortRisk(node_, status);
   checks_with_risk_ = risk ? checks_with_risk_ + 1 : 0;
   if (!risk || checks_with_risk_ != kChecksUntilWarning) {
     return;

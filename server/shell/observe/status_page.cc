@@ -83,14 +83,18 @@ StatusPage::StatusPage(const ServiceContext* node, const BackupScheduler* backup
     : node_(*node),
       backups_(*backups),
       metrics_(*metrics),
+      requests_(*node->environment),
       last_point_(node->Now()),
-      task_(*node->environment, "status-page", kSurveyPause, PeriodicTask::First::kAfterPause,
-            [this] { Update(); }) {}
+      task_(*node->environment, "status-page", kSurveyPause, {&requests_}, [this] {
+        UpdateIfRequested();
+        return Instant::Never();
+      }) {}
 
 Page StatusPage::Html() { return {"text/html; charset=utf-8", kStatusPageHtml}; }
 
 Page StatusPage::Json() {
   is_requested_ = true;
+  requests_.Notify();
   const bool needs_credentials = node_.dispatcher->auth_is_enabled() ||
                                  node_.settings->client_cert_auth ||
                                  !node_.settings->trusted_ca_file.empty();
@@ -100,21 +104,16 @@ Page StatusPage::Json() {
              : Page{"application/json", "{}", 202};
 }
 
-void StatusPage::Update() {
-  const bool is_point_due = node_.Now() >= last_point_ + kPointInterval;
-  const bool is_requested = is_requested_.exchange(false);
-  if (is_stopping_ || !(is_point_due || is_requested)) {
+void StatusPage::UpdateIfRequested() {
+  if (is_stopping_ || !is_requested_.exchange(false)) {
     return;
   }
-  const std::optional<Status> status = node_.dispatcher->GetStatusNow(kSurveyTimeout);
-  if (status && is_point_due) {
-    AddPoint(*status);
-  }
-  if (status && is_requested) {
+  if (const std::optional<Status> status = node_.dispatcher->GetStatusNow(kSurveyTimeout)) {
     const ctl::Survey survey = QueryMembers(*status);
     const ctl::Findings findings = ConfirmFindings(survey);
-    std::string full_json = SurveyJson(survey, findings, series_, /*is_full=*/true);
-    std::string public_json = SurveyJson(survey, findings, series_, /*is_full=*/false);
+    const nlohmann::json series = CopySeries();
+    std::string full_json = SurveyJson(survey, findings, series, /*is_full=*/true);
+    std::string public_json = SurveyJson(survey, findings, series, /*is_full=*/false);
     const net::MutexLock lock(mutex_);
     expires_ = is_stopping_ ? Instant() : survey.began + kSurveyLifetime;
     full_json_.swap(full_json);
@@ -122,8 +121,17 @@ void StatusPage::Update() {
   }
 }
 
-void StatusPage::AddPoint(const Status& status) {
+StatusPage::Series StatusPage::CopySeries() {
+  const net::MutexLock lock(mutex_);
+  return series_;
+}
+
+void StatusPage::AddPointIfDue(const Status& status) {
   const Instant now = node_.Now();
+  const net::MutexLock lock(mutex_);
+  if (now < last_point_ + kPointInterval) {
+    return;
+  }
   const auto since = [now](Instant then) { return static_cast<double>((now - then).ns) / 1e9; };
   Metrics::Buckets requests = metrics_.RequestDurations();
   for (auto& [bound, count] : requests) {

@@ -1,17 +1,20 @@
 #include "server/shell/os/memory.h"
 
+#include <pthread.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
+#include <ctime>
 #include <fstream>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
-#include "server/shell/os/system_host.h"
 
 // Null unless the program is linked with jemalloc.
 // NOLINTNEXTLINE(readability-identifier-naming)
@@ -61,6 +64,33 @@ std::uint64_t ResidentBytes() {
   return resident_pages * static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
+// Memory grows only while the process runs, so an idle one need not measure it.
+void SleepForCpuTime(std::chrono::milliseconds time) {
+  const timespec duration{.tv_sec = time.count() / 1000,
+                          .tv_nsec = time.count() % 1000 * 1'000'000};
+  if (clock_nanosleep(CLOCK_PROCESS_CPUTIME_ID, 0, &duration, nullptr) != 0) {
+    std::this_thread::sleep_for(time);  // some sandboxes lack that clock
+  }
+}
+
+[[noreturn]] void PurgeNearCeiling(std::uint64_t ceiling_bytes) {
+  pthread_setname_np(pthread_self(), "purge");
+  // The time to fill the last quarter at 1 MiB per millisecond.
+  const std::chrono::milliseconds pause(
+      std::clamp<std::uint64_t>((ceiling_bytes / 4) >> 20, 20, 1000));
+  bool is_near = false;
+  while (true) {
+    SleepForCpuTime(pause);
+    const std::uint64_t eighths = is_near ? 5 : 6;
+    if (ResidentBytes() > ceiling_bytes / 8 * eighths) {
+      is_near = true;
+      SetDecay(0);
+    } else if (std::exchange(is_near, false)) {
+      SetDecay(AllocatorSetting<ssize_t>("opt.dirty_decay_ms"));
+    }
+  }
+}
+
 }  // namespace
 
 std::uint64_t MemoryLimit(const fs::path& root) {
@@ -80,24 +110,10 @@ std::uint64_t MemoryLimit(const fs::path& root) {
   return limit;
 }
 
-std::unique_ptr<PeriodicTask> StartMemoryPurger(std::uint64_t ceiling_bytes) {
-  if (mallctl == nullptr) {
-    return nullptr;
+void StartMemoryPurger(std::uint64_t ceiling_bytes) {
+  if (mallctl != nullptr) {
+    std::thread(PurgeNearCeiling, ceiling_bytes).detach();
   }
-  // The time to fill the last quarter at 1 MiB per millisecond.
-  const auto pause_ms = std::clamp<std::uint64_t>((ceiling_bytes / 4) >> 20, 20, 1000);
-  auto step = [ceiling_bytes, is_near = false]() mutable {
-    const std::uint64_t eighths = is_near ? 5 : 6;
-    if (ResidentBytes() > ceiling_bytes / 8 * eighths) {
-      is_near = true;
-      SetDecay(0);
-    } else if (std::exchange(is_near, false)) {
-      SetDecay(AllocatorSetting<ssize_t>("opt.dirty_decay_ms"));
-    }
-  };
-  return std::make_unique<PeriodicTask>(SystemHost().environment, "purge",
-                                        Milliseconds(static_cast<std::int64_t>(pause_ms)),
-                                        PeriodicTask::First::kAfterPause, step);
 }
 
 }  // namespace lockstep::server

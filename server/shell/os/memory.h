@@ -5,9 +5,6 @@
 
 #include <cstdint>
 #include <filesystem>
-#include <memory>
-
-#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 
@@ -16,10 +13,10 @@ namespace lockstep::server {
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
 
 // jemalloc keeps freed pages for seconds, which saves page faults. After a large delete they can be a third of a small
-// ceiling. Once three quarters of `ceiling_bytes` are resident, the returned task makes each thread release what it
-// frees, so that the limit no longer depends on when the task runs.
-// Returns null if the program uses another allocator.
-std::unique_ptr<PeriodicTask> StartMemoryPurger(std::uint64_t ceiling_bytes);
+// ceiling. Once three quarters of `ceiling_bytes` are resident, a background thread makes each thread release what it
+// frees, so that the limit no longer depends on when that thread runs. It lasts until the process exits.
+// Does nothing if the program uses another allocator.
+void StartMemoryPurger(std::uint64_t ceiling_bytes);
 
 }  // namespace lockstep::server
 

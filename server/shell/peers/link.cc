@@ -220,6 +220,7 @@ bool PeerLink::Accept(const std::optional<net::Answerer>& responder) {
   ready_ = true;
   accepted_ = true;
   ++streams_opened_;
+  ReportConnectionChange();
   if (kind_ == LinkKind::kMessages) {
     outbox_.KeepNewest(options_.kept_while_down);
   } else {
@@ -244,6 +245,12 @@ void PeerLink::Reconnect() {
   }
 }
 
+void PeerLink::ReportConnectionChange() const {
+  if (kind_ == LinkKind::kMessages && options_.on_connection_changed) {
+    options_.on_connection_changed();
+  }
+}
+
 void PeerLink::ReportLoss() const {
   if (options_.on_lost && !stopped_) {
     options_.on_lost(peer_);
@@ -255,6 +262,9 @@ Duration PeerLink::OnStreamEnded(const std::string& why) {
     return {};
   }
   ++streams_failed_;
+  if (accepted_) {
+    ReportConnectionChange();
+  }
   if (accepted_ && dependent_ != nullptr) {
     dependent_->Reconnect();
   }

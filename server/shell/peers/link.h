@@ -83,6 +83,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool HasOtherAddresses() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return target_.addresses.size() > 1;
   }
+  void ReportConnectionChange() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void ReportLoss() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Drops ordered messages that became stale while the link was down, and reports any loss.
   void DropStale() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

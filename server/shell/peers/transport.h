@@ -51,6 +51,8 @@ struct PeerTransportOptions {
   std::function<void(NodeId peer)> on_lost;
   // A connection to this peer was refused. Called as on_lost is.
   std::function<void(NodeId peer)> on_refused;
+  // PeerLinkStats::connected may have changed. Called as on_lost is.
+  std::function<void()> on_connection_changed;
 };
 
 class PeerTransport final : public PeerLinks {

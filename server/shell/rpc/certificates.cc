@@ -10,7 +10,6 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::chrono::seconds kReloadInterval(1);
 constexpr std::chrono::seconds kInspectionInterval(10);
 constexpr std::int64_t kExpiryWarningIntervalSeconds = 86'400;
 constexpr Duration kTlsWarningInterval = Seconds(10);
@@ -184,10 +183,6 @@ void Certificates::ConfigurePort(Port& port, rpc::PortOptions* options) {
 
 void Certificates::Poll() {
   const auto now = std::chrono::steady_clock::now();
-  if (now < next_reload_) {
-    return;
-  }
-  next_reload_ = now + kReloadInterval;
   std::vector<const char*> renewed;
   for (Port* const port : {&clients_, &peers_}) {
     if (port->tls == nullptr) {

@@ -104,7 +104,7 @@ class FakeDispatcher final : public Dispatcher {
  public:
   FakeDispatcher() : Dispatcher({}, &net::SystemEnvironment(), &ledger) {}
   static inline MemoryLedger ledger;
-  void PollDiskSpace() override {}
+  void PollDiskSpace(Execution) override {}
 
   std::function<ReplyResult()> reply;
   Status status;

@@ -519,7 +519,7 @@ TEST(DriverTest, ADiskWithoutRoomIsStillRead) {
   StandaloneNode node(std::move(disk), {}, config);
   node.WaitUntilItLeads();
   const auto is_refused = [&] {
-    node.driver->PollDiskSpace();
+    node.driver->PollDiskSpace(Driver::Execution::kEnqueueOnly);
     return Is(Ask(*node.driver, PutRequest("a", "1")).get(), RefusalKind::kNoSpace);
   };
   EXPECT_FALSE(is_refused());
