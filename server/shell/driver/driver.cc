@@ -55,11 +55,18 @@ std::size_t PeerBytes(const std::vector<Driver::Input>& inputs) {
   return bytes;
 }
 
+bool IsStateResult(const Driver::Input& input) {
+  return std::get_if<storage::StateResult>(std::get_if<Driver::ReplicaInput>(&input)) != nullptr;
+}
+
 Driver::Execution ExecutionOf(const Driver::Control& control) {
   if (const auto* query = std::get_if<Driver::StatusQuery>(&control)) {
     return query->execution;
   }
-  return Driver::Execution::kEnqueueOnly;
+  // This follows each watch response, and seldom has an effect.
+  return std::holds_alternative<Driver::WatchBytesConsumed>(control)
+             ? Driver::Execution::kMayRunInline
+             : Driver::Execution::kEnqueueOnly;
 }
 
 }  // namespace
@@ -121,7 +128,15 @@ bool Driver::Deliver(std::vector<Input>* inputs, Execution execution) {
       !inbox_.TryRunInline()) {
     return inbox_.PutAll(inputs);
   }
-  HandleBatch(std::exchange(*inputs, {}));
+  // Inputs often arrive meanwhile, as responses to this very batch. A snapshot's installation would take too long.
+  std::size_t handled = 0;
+  const auto is_light = [&handled](const std::vector<Input>& next) {
+    return handled + next.size() <= kInlineInputsMax && std::ranges::none_of(next, IsStateResult);
+  };
+  do {
+    handled += inputs->size();
+    HandleBatch(std::exchange(*inputs, {}));
+  } while (inbox_.TakeInline(is_light, inputs));
   // While draining, wake the core thread: only it checks whether the drain is complete.
   inbox_.EndInline(ToTimePoint(is_draining() ? Instant() : deadline()));
   return true;

@@ -39,14 +39,14 @@ class Mailbox {
 
   // Like Put() for all of `items`, atomically. Empties `items` on success.
   bool PutAll(std::vector<Item>* items) {
-    bool first = false;
+    bool must_wake = false;
     {
       const net::MutexLock lock(mutex_);
       if (closed_) {
         return false;
       }
-      first = items_.empty();
-      if (first) {
+      must_wake = items_.empty() && !runs_inline_;  // see Put()
+      if (items_.empty()) {
         items_.swap(*items);
       } else {
         items_.insert(items_.end(), std::make_move_iterator(items->begin()),
@@ -54,7 +54,7 @@ class Mailbox {
         items->clear();
       }
     }
-    if (first) {
+    if (must_wake) {
       changed_.NotifyOne();
     }
     return true;
@@ -88,6 +88,18 @@ class Mailbox {
       return false;
     }
     runs_inline_ = true;
+    return true;
+  }
+
+  // During an inline run: moves the items that have arrived since to `taken`, if there are any and `accepts(items)`.
+  // REQUIRES: taken->empty().
+  template <class Predicate>
+  [[nodiscard]] bool TakeInline(const Predicate& accepts, std::vector<Item>* taken) {
+    const net::MutexLock lock(mutex_);
+    if (closed_ || items_.empty() || !accepts(std::as_const(items_))) {
+      return false;
+    }
+    items_.swap(*taken);
     return true;
   }
 

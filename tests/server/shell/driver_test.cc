@@ -119,6 +119,25 @@ TEST(MailboxTest, AStandInWithAnEarlierDeadlineEndsTheWait) {
   mailbox.Close();
 }
 
+TEST(MailboxTest, AnInlineRunMayTakeWhatArrivesMeanwhile) {
+  Mailbox<int> mailbox;
+  std::vector<int> taken;
+  auto consumer = std::async(std::launch::async, [&] { mailbox.TakeAll(std::nullopt, &taken); });
+  ASSERT_TRUE(Eventually([&] { return mailbox.TryRunInline(); }));
+  const auto accepts_all = [](const std::vector<int>&) { return true; };
+  std::vector<int> items;
+  EXPECT_FALSE(mailbox.TakeInline(accepts_all, &items));
+  mailbox.Put(1);
+  EXPECT_TRUE(mailbox.TakeInline(accepts_all, &items));
+  EXPECT_EQ(std::exchange(items, {}), std::vector<int>{1});
+  items = {2};
+  mailbox.PutAll(&items);
+  EXPECT_FALSE(mailbox.TakeInline([](const std::vector<int>&) { return false; }, &items));
+  mailbox.EndInline(std::nullopt);
+  consumer.get();
+  EXPECT_EQ(taken, std::vector<int>{2});
+}
+
 TEST(MailboxTest, TakerAndStandInsNeverWorkTogether) {
   Mailbox<int> mailbox;
   std::atomic<int> working = 0;
