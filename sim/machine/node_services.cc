@@ -128,12 +128,12 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .started = process_.Now(),
                .log = &log_,
                .pin_value_files = [this] { return driver_.PinValueFiles(); }},
-      services_(&context_, [this, delay = limits.thread_switch](std::function<void()> task) {
+      services_(&context_, {[this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {
           task();
-          services_.FlushRequests();
+          services_.loop(0).FlushRequests();
         });
-      }) {
+      }}) {
   directory_.SetMembership(driver_.replica().node().membership().membership);
   directory_.SetTransport(&links_);
 }
@@ -144,24 +144,25 @@ void NodeServices::Listen() {
                      RpcPort::Options{.machine = machine_.number,
                                       .address = addresses.peer.ToString(),
                                       .methods = services_.PeerMethods()});
-  server::rpc::Methods methods = services_.EtcdMethods();
-  methods.merge(services_.NativeMethods());
+  server::rpc::Methods methods = services_.loop(0).EtcdMethods();
+  methods.merge(services_.loop(0).NativeMethods());
   // Frames shrink with the plan's large responses, but always hold a response without events.
   const auto frame_bytes = std::clamp<std::size_t>(settings_.core.watch_limits.large_bytes, 64,
                                                    RpcPort::Options().frame_bytes);
   client_port_.emplace(
       machine_.world.calls, process_,
-      RpcPort::Options{
-          .machine = machine_.number,
-          .address = addresses.client.ToString(),
-          .methods = std::move(methods),
-          .after_turn = [this] { services_.FlushRequests(); },
-          .window_bytes = limits_.window_bytes,
-          .frame_bytes = frame_bytes,
-          .timeouts = limits_.read_timeouts,
-          .check_credentials = settings_.client_cert_auth ? services_.CredentialCheck() : nullptr,
-          .denied_requests = limits_.denied_requests,
-          .memory = &driver_.memory()});
+      RpcPort::Options{.machine = machine_.number,
+                       .address = addresses.client.ToString(),
+                       .methods = std::move(methods),
+                       .after_turn = [this] { services_.loop(0).FlushRequests(); },
+                       .window_bytes = limits_.window_bytes,
+                       .frame_bytes = frame_bytes,
+                       .timeouts = limits_.read_timeouts,
+                       .check_credentials = settings_.client_cert_auth
+                                                ? services_.loop(0).CredentialCheck()
+                                                : nullptr,
+                       .denied_requests = limits_.denied_requests,
+                       .memory = &driver_.memory()});
 }
 
 void NodeServices::ClosePorts() {
@@ -175,7 +176,7 @@ void NodeServices::ClosePorts() {
 // Frees the calls that the callbacks own. No response reaches a client.
 NodeServices::~NodeServices() {
   ClosePorts();
-  services_.FlushRequests();
+  services_.loop(0).FlushRequests();
   driver_.Abandon();
   services_.StopTasks();
   services_.ReplicaStopped();  // its queued calls return to the ports, which are destroyed first

@@ -3,8 +3,8 @@ e2e_workload = executable('workload', 'workload.cc', include_directories : root_
 
 # The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
 python_tests = {
-  'api' : ['backpressure', 'etcd wire', 'grpc clients', 'http clients', 'json clients', 'kv limits', 'large data',
-    'large reads', 'reads', 'slow clients', 'status page'],
+  'api' : ['backpressure', 'client threads', 'etcd wire', 'grpc clients', 'http clients', 'json clients', 'kv limits',
+    'large data', 'large reads', 'reads', 'slow clients', 'status page'],
   'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'scheduled backups',
     'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'disk faults', 'failures', 'full disk', 'members',
@@ -19,8 +19,8 @@ python_tests = {
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
     'serve pytest', 'serve report', 'serve search', 'serve stand in'],
 }
-under_asan = ['access', 'auth routes', 'diagnostics', 'etcd snapshots', 'formats', 'http clients', 'inspect',
-  'json clients', 'tls layouts']
+under_asan = ['access', 'auth routes', 'client threads', 'diagnostics', 'etcd snapshots', 'formats', 'http clients',
+  'inspect', 'json clients', 'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 python_test_options = {
   'api page' : {'depends' : installed_libs, 'timeout' : 3600, 'priority' : 0},

@@ -60,8 +60,8 @@ class Service final : public CallReturn {
     };
   }
   ~Service() override {
-    CORE_ASSERT(dependencies_.receiving_bytes == 0);
-    CORE_ASSERT(dependencies_.streams == 0);
+    CORE_ASSERT(dependencies_.usage->receiving_bytes == 0);
+    CORE_ASSERT(dependencies_.usage->streams == 0);
   }
 
   void Return(std::unique_ptr<Call> call) override { waiting_.push_back(std::move(call)); }

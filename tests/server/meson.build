@@ -7,7 +7,8 @@ if with_grpc
   shell_tests += {
     'peers' : ['shell/peer_transport_test.cc'],
     'rpc' : ['shell/rpc/anonymous_test.cc', 'shell/rpc/http2_connection_test.cc', 'shell/rpc/http2_floods_test.cc',
-      'shell/rpc/port_test.cc', 'shell/rpc/upload_queue_test.cc', 'shell/rpc/wire_test.cc'],
+      'shell/rpc/port_loops_test.cc', 'shell/rpc/port_test.cc', 'shell/rpc/upload_queue_test.cc',
+      'shell/rpc/wire_test.cc'],
   }
   peer_stubs_lib = static_library('peer_stubs', peer_grpc_pb, peer_pb[1], include_directories : root_inc,
     dependencies : [grpcpp_dep, unoptimized_dep], kwargs : generated_code)
@@ -35,7 +36,7 @@ if with_grpc
     'server' : ['node/bootstrap_protocol_test.cc', 'shell/config_test.cc', 'tools/ctl_commands_test.cc', 'tools/ctl_options_test.cc',
       'tools/doctor_test.cc', 'node/etcd_codec_test.cc', 'shell/etcd_program_test.cc', 'shell/health_pages_test.cc',
       'node/inconsistency_test.cc', 'node/join_test.cc', 'node/memory_ceiling_test.cc', 'shell/ignored_settings_test.cc', 'shell/listener_test.cc', 'shell/log_test.cc',
-      'shell/recent_warnings_test.cc',
+      'shell/processors_test.cc', 'shell/recent_warnings_test.cc',
       'shell/node_test.cc', 'shell/node_transport_test.cc', 'shell/page_renderer_test.cc',
       'node/peer_directory_test.cc', 'tools/transaction_text_test.cc', 'node/diagnostics_test.cc',
       'node/activity_table_test.cc', 'node/address_matcher_test.cc', 'node/usage_test.cc'],

@@ -20,17 +20,18 @@
 
 namespace lockstep::server {
 
-// Used only on the port's thread. It must outlive the methods.
+// Used only on the thread of one event loop. It must outlive the methods.
 class AccessGuard {
  public:
-  // `node` must outlive this.
-  explicit AccessGuard(const ServiceContext* node) : node_(*node), authenticator_(node) {}
+  // The arguments must outlive this.
+  AccessGuard(const ServiceContext* node, Authenticator* authenticator)
+      : node_(*node), authenticator_(*authenticator) {}
 
-  // `run` queues a task for the port's thread. Only with `checks_leader` can a call require a leader.
+  // `run` queues a task for that thread. Only with `checks_leader` can a call require a leader.
   void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader = false);
   // A caller with a verified certificate is a member. Others need root's token to change the membership or the leader.
   void GuardPeerPort(rpc::Methods* methods);
-  // Ends the client port's streams, for a node whose address has been claimed.
+  // Ends the loop's streams, for a node whose address has been claimed.
   void EndStreams();
   // Ends the streams that require a leader. Called after a long time without one.
   void OnLeaderLost();
@@ -41,7 +42,7 @@ class AccessGuard {
   class GuardedStream;
 
   bool NeedsAuthorization(Access access, const kv::Credentials& credentials) const;
-  // Calls `next` on the port's thread with the replica's reply.
+  // Calls `next` on the loop's thread with the replica's reply.
   void Authorize(Access access, kv::Credentials credentials, Instant deadline,
                  std::function<void(const ReplyResult&)> next);
   // Returns a refusal if this member cannot serve a method with `flags` now.
@@ -50,7 +51,7 @@ class AccessGuard {
   void GuardStream(Api api, bool checks_leader, rpc::Method& method);
 
   const ServiceContext& node_;
-  Authenticator authenticator_;
+  Authenticator& authenticator_;
   etcd::RunOnPort run_;
   etcd::OpenStreams<GuardedStream> streams_;
   bool is_stalled_ = false;

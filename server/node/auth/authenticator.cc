@@ -8,6 +8,39 @@
 
 namespace lockstep::server {
 
+std::optional<Authenticator::CachedToken> Authenticator::Parse(const std::string& token,
+                                                               Instant now) const {
+  if (std::optional<kv::Credentials> simple = ParseSimpleToken(token)) {
+    return CachedToken{*std::move(simple), now};
+  }
+  if (const std::optional<JwtClaims> claims =
+          node_.crypto->uses_jwt() ? node_.crypto->VerifyJwt(token) : std::nullopt) {
+    return CachedToken{{kv::Credentials::Proof::kJwt, claims->user, claims->revision},
+                       claims->expires};
+  }
+  return std::nullopt;
+}
+
+std::optional<Authenticator::CachedToken> Authenticator::Use(
+    const std::string& key, const std::optional<CachedToken>& parsed, Instant now, bool renews) {
+  const net::MonitorLock lock(*monitor_);
+  auto found = tokens_.find(key);
+  if (found == tokens_.end()) {
+    if (!parsed) {
+      return std::nullopt;
+    }
+    if (tokens_.size() >= node_.thresholds.cached_tokens_max) {
+      tokens_.clear();
+    }
+    found = tokens_.emplace(key, *parsed).first;
+  }
+  CachedToken before = found->second;
+  if (renews && now >= before.due && before.credentials.proof != kv::Credentials::Proof::kJwt) {
+    found->second.due = now + node_.settings->auth_token_ttl / 4;
+  }
+  return before;
+}
+
 kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
   using Proof = kv::Credentials::Proof;
   if (metadata.token.empty()) {
@@ -17,43 +50,26 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
                     : kv::Credentials();
   }
   const Instant now = node_.Now();
-  std::string key = Sha256::Of(metadata.token);
-  auto found = tokens_.find(key);
-  if (found == tokens_.end()) {
-    CachedToken cached{.credentials = {}, .due = now};
-    if (std::optional<kv::Credentials> simple = ParseSimpleToken(metadata.token)) {
-      cached.credentials = *std::move(simple);
-    } else if (const std::optional<JwtClaims> claims = node_.crypto->uses_jwt()
-                                                           ? node_.crypto->VerifyJwt(metadata.token)
-                                                           : std::nullopt) {
-      cached = {{Proof::kJwt, claims->user, claims->revision}, claims->expires};
-    } else {
-      return {Proof::kInvalid};
-    }
-    if (tokens_.size() >= node_.thresholds.cached_tokens_max) {
-      tokens_.clear();
-    }
-    found = tokens_.emplace(std::move(key), std::move(cached)).first;
+  const std::string key = Sha256::Of(metadata.token);
+  const bool renews = node_.dispatcher->auth_is_enabled();
+  std::optional<CachedToken> cached = Use(key, std::nullopt, now, renews);
+  if (!cached) {
+    cached = Use(key, Parse(metadata.token, now), now, renews);
   }
-  CachedToken& cached = found->second;
-  if (now < cached.due) {
-    return cached.credentials;
-  }
-  if (cached.credentials.proof == Proof::kJwt) {
+  if (!cached || (now >= cached->due && cached->credentials.proof == Proof::kJwt)) {
     return {Proof::kInvalid};
   }
-  if (node_.dispatcher->auth_is_enabled()) {
-    cached.due = now + node_.settings->auth_token_ttl / 4;
+  if (renews && now >= cached->due) {
     // If the renewal fails, the token may expire early, and its client logs in again.
     node_.dispatcher->Submit({.body = kv::RenewToken{},
                               .deadline = now + node_.thresholds.request_timeout,
                               .done = [](const ReplyResult&, const MemoryHold&) {},
                               .forwards = true,
                               .waits_for_leader = true,
-                              .credentials = cached.credentials,
+                              .credentials = cached->credentials,
                               .is_background = true});
   }
-  return cached.credentials;
+  return std::move(cached->credentials);
 }
 
 }  // namespace lockstep::server

@@ -149,6 +149,7 @@ struct Settings {
   std::uint64_t queued_peer_bytes_max = 256 << 20;
   std::uint64_t response_bytes_max = 256 << 20;
   std::uint64_t open_files_max = 16'384;
+  std::uint64_t client_threads = 0;           // 0: DefaultClientThreads()
   Duration slow_request = Milliseconds(300);  // 0: no request is slow
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kLogfmt;

@@ -9,7 +9,7 @@
 
 namespace lockstep::server::etcd {
 
-// Used only on the client port's network thread.
+// Used only on the thread of one event loop.
 class LeaseService {
  public:
   // `node` and `batcher` must outlive the service. `run` is not used before the first call.

@@ -45,6 +45,7 @@ class SnapshotService::SnapshotTask {
         monitor_(node_.environment->NewMonitor()),
         task_(node_.environment->Spawn("snapshot", [this] {
           const absl::Status status = Run();
+          --service_.running_;
           PostToStream({}, status);
           has_ended_ = true;
         })) {}
@@ -250,8 +251,9 @@ void SnapshotService::SnapshotTask::PostToStream(std::vector<std::string> messag
       });
 }
 
-SnapshotService::SnapshotService(const ServiceContext* context, RunOnPort run)
-    : context_(*context), run_(std::move(run)) {}
+SnapshotService::SnapshotService(const ServiceContext* context, std::atomic<std::size_t>* running,
+                                 RunOnPort run)
+    : context_(*context), running_(*running), run_(std::move(run)) {}
 
 SnapshotService::~SnapshotService() { Stop(); }
 
@@ -277,7 +279,8 @@ std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint6
   tasks_.erase(std::remove_if(tasks_.begin(), tasks_.end(),
                               [](const auto& task) { return task->has_ended(); }),
                tasks_.end());
-  if (tasks_.size() >= kConcurrentSnapshotsMax) {
+  if (running_++ >= kConcurrentSnapshotsMax) {
+    --running_;
     return nullptr;
   }
   return tasks_.emplace_back(std::make_shared<SnapshotTask>(this, stream, std::move(credentials)));

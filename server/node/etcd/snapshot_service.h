@@ -7,6 +7,8 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
 
+#include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <utility>
@@ -18,11 +20,12 @@
 
 namespace lockstep::server::etcd {
 
-// Used only on the client port's network thread.
+// Used only on the thread of one event loop.
 class SnapshotService {
  public:
-  // `context` must outlive the service. `run` is used from the first call until Stop() returns.
-  SnapshotService(const ServiceContext* context, RunOnPort run);
+  // `running` counts the snapshots of all loops. It and `context` must outlive the service. `run` is used from the
+  // first call until Stop() returns.
+  SnapshotService(const ServiceContext* context, std::atomic<std::size_t>* running, RunOnPort run);
   ~SnapshotService();
 
   RpcTable Rpcs();
@@ -38,6 +41,7 @@ class SnapshotService {
   std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream, kv::Credentials credentials);
 
   const ServiceContext& context_;
+  std::atomic<std::size_t>& running_;
   const RunOnPort run_;
   OpenStreams<Stream> streams_;
   std::vector<std::shared_ptr<SnapshotTask>> tasks_;  // a task may outlive its call

@@ -1,5 +1,5 @@
-// The interface between gRPC services and a port: the listener and thread that carry their calls. Services know nothing
-// of HTTP/2.
+// The interface between gRPC services and a port: the listener and threads that carry their calls. Services know nothing
+// of HTTP/2. A port with several event loops has a set of methods for each, and "the port's thread" is that loop's.
 //
 // For a unary call, the port fills a Call with the request and passes it to the Method, which returns it with the
 // response, now or later, from any thread. A streaming call is a Client and an Exchange.

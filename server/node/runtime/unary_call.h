@@ -44,7 +44,7 @@ auto& ResultOf(Reply& reply) {
   return std::get<Result>(std::get<kv::CommandResult>(reply));
 }
 
-// Submits requests to the dispatcher in batches. Used only on the client port's thread.
+// Submits requests to the dispatcher in batches. Used only on the thread of one event loop.
 class Batcher {
  public:
   explicit Batcher(Dispatcher* dispatcher) : dispatcher_(*dispatcher) {}

@@ -281,6 +281,10 @@ std::vector<Setting> MakeSettings() {
              "Limit of open files and connections that the node raises its own to, up to the "
              "system's hard limit. A higher inherited limit stays. Each "
              "client takes one; some are reserved for peers, monitoring and data files."),
+      Number("client-threads", "Limits", "THREADS", 0, 64, &S::client_threads,
+             "Number of threads that serve client connections; each connection stays on one. 0: "
+             "half of the processors that the affinity mask and the cgroup's quota allow, from 1 "
+             "to 8."),
 
       Number("checkpoint-entries", kInternalGroup, "ENTRIES", 1, 1'000'000'000,
              &C::checkpoint_entries, "Number of log entries after which a checkpoint is written."),

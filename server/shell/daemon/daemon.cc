@@ -44,6 +44,7 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/os/memory.h"
+#include "server/shell/os/processors.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
 
@@ -266,6 +267,9 @@ int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Outp
   if (settings.memory_bytes_max == 0) {
     settings.memory_bytes_max = MemoryLimit();
   }
+  if (settings.client_threads == 0) {
+    settings.client_threads = DefaultClientThreads(UsableProcessors());
+  }
   for (const auto& [name, value] : ApplyMemoryCeiling(&settings)) {
     log->Write(LogLevel::kWarning, "setting-lowered",
                {Field("setting", name), Field("value", value),
@@ -279,7 +283,8 @@ int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Outp
              {Field("version", kVersion), Field("cluster", settings.cluster_name),
               Field("data_dir", settings.data_dir), Field("members", settings.members.size()),
               Field("pid", getpid()), Field("memory_bytes_max", settings.memory_bytes_max),
-              Field("open_files_max", RaiseOpenFilesLimit(settings.open_files_max))});
+              Field("open_files_max", RaiseOpenFilesLimit(settings.open_files_max)),
+              Field("client_threads", settings.client_threads)});
   SystemLauncher launcher(
       log,
       {.on_disk_failure =

@@ -44,6 +44,17 @@ std::size_t ShareOfMemory(const Settings& settings, std::size_t divisor, std::si
              : std::min<std::size_t>(settings.memory_bytes_max / divisor, max);
 }
 
+rpc::Methods ClientMethods(LoopServices& services, const RpcTable& extra) {
+  rpc::Methods methods = services.EtcdMethods();
+  methods.merge(services.NativeMethods(extra));
+  rpc::AddReflection(
+      {kKvServiceName, "lockstep.v1.Cluster", "lockstep.v1.Inspect", "grpc.health.v1.Health",
+       "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
+       "etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"},
+      &methods);
+  return methods;
+}
+
 // Load balancers use /version as a health check.
 std::optional<Page> FindPeerPage(const std::string& target) {
   return target.substr(0, target.find('?')) == "/version" ? std::optional(VersionPage())
@@ -110,13 +121,11 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.on_refused = [this] { ++refused_; };
   options.name = "clients";
   options.anonymous.requires_credentials = [services] { return services->requires_credentials(); };
-  options.anonymous.check = services->CredentialCheck();
   options.keepalive_interval = settings.client_keepalive_interval;
   options.keepalive_timeout = settings.client_keepalive_timeout;
   options.allows_pauses = !settings.etcd;  // etcd's flags state the timeout
-  options.methods = services->EtcdMethods();
-  options.methods.merge(services->NativeMethods(
-      {DiagnosticsRpc([find_page] { return find_page("/metrics")->text; }, log)}));
+  const RpcTable extra = {DiagnosticsRpc([find_page] { return find_page("/metrics")->text; }, log)};
+  options.methods = ClientMethods(services->loop(0), extra);
   // Compute how many HTTP clients one host can have.
   constexpr std::uint64_t kKeptMin = 96;
   const std::uint64_t files = std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptMin);
@@ -132,6 +141,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   const std::size_t watches_max =
       std::min(http_clients_max, limits.connections_bytes_max / HttpLimits::kConnectionBytes) / 4 *
       3;
+  // The first loop serves the calls of the gateway, whichever loop has their connection.
   gateway_ = std::make_unique<etcd::Gateway>(
       options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
       watches_max, ShareOfMemory(settings, 16, 256 << 20), options.memory);
@@ -146,11 +156,6 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     return client_listeners_.CannotListen(pages.status());
   }
   pages_ = *std::move(pages);
-  rpc::AddReflection(
-      {kKvServiceName, "lockstep.v1.Cluster", "lockstep.v1.Inspect", "grpc.health.v1.Health",
-       "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
-       "etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"},
-      &options.methods);
   metrics->AddMethods(options.methods);
   options.message_bytes_max = MessageBytesMax(settings);
   options.served = {
@@ -159,10 +164,6 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.upload_budget_bytes = ShareOfMemory(settings, 16, 128 << 20);
   options.buffer_budget_bytes = options.upload_budget_bytes;
   options.connection_window = kClientConnectionWindow;
-  options.after_turn = [this, services] {
-    gateway_->ExpireStreams();
-    services->FlushRequests();
-  };
   options.admits_greedy = [this](int connection) {
     const bool admits =
         LeavesDescriptors(connection + connection / kGreedyToOthers, kKeptFromClients);
@@ -178,7 +179,22 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     }
   };
   options.pages = find_page;
-  port_ = std::make_unique<rpc::Port>(std::move(options));
+  std::vector<rpc::PortOptions> loops(services->loops(), options);
+  for (std::size_t i = 0; i < loops.size(); ++i) {
+    LoopServices& loop = services->loop(i);
+    loops[i].methods = ClientMethods(loop, extra);
+    for (auto& [path, method] : loops[i].methods) {
+      method.counts = options.methods.at(path).counts;
+    }
+    loops[i].anonymous.check = loop.CredentialCheck();
+    loops[i].after_turn = [&loop] { loop.FlushRequests(); };
+  }
+  loops.front().after_turn = [this, flush = loops.front().after_turn] {
+    gateway_->ExpireStreams();
+    flush();
+  };
+  loops.front().next_deadline = [this] { return gateway_->next_expiry(); };
+  port_ = std::make_unique<rpc::Port>(std::move(loops));
   if (std::optional<StartFailure> failure = client_listeners_.Start(
           [this](int connection, bool is_plaintext) { port_->Serve(connection, is_plaintext); })) {
     return failure;

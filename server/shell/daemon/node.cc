@@ -167,9 +167,13 @@ class Node::Impl {
   }
 
   Failure StartEndpoints() {
-    services_ = std::make_unique<Services>(
-        &runtime_->context(),
-        [this](std::function<void()> task) { clients_->port().Run(std::move(task)); });
+    std::vector<etcd::RunOnPort> loops(std::max<std::uint64_t>(settings_.client_threads, 1));
+    for (std::size_t i = 0; i < loops.size(); ++i) {
+      loops[i] = [this, i](std::function<void()> task) {
+        clients_->port().Run(std::move(task), i);
+      };
+    }
+    services_ = std::make_unique<Services>(&runtime_->context(), loops);
     status_page_ =
         std::make_unique<StatusPage>(&runtime_->context(), &services_->backups(), &metrics_);
     rpc::PortOptions peers = PeerPortOptions(settings_.replica().raft.election_timeout);

@@ -46,8 +46,9 @@ class Gateway {
   // Returns the API for an HTTP server. The gateway must outlive it.
   HttpApi Api(std::size_t body_bytes_max);
 
-  // Ends the streams whose Grpc-Timeout has passed. To be called on the port's thread, at least each second.
+  // Ends the streams whose Grpc-Timeout has passed. To be called on the port's thread, by next_expiry().
   void ExpireStreams();
+  Instant next_expiry() const { return next_expiry_; }
 
  private:
   class Outbox;  // passes a call's responses to the HTTP server's thread

@@ -133,7 +133,7 @@ void PeerStream::Poll(net::Mutex& mutex) {
 }
 
 // Without pings, a partition shows only when TCP gives up, and a process that hangs never does. A ping may wait
-// behind data, so any input counts as its response: a port keeps sending frames while it reads (server/shell/rpc/port.cc).
+// behind data, so any input counts as its response: a port keeps sending frames while it reads (server/shell/rpc/port_loop.cc).
 void PeerStream::KeepAlive(bool received) {
   const Clock::time_point now = Clock::now();
   if (received) {

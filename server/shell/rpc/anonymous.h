@@ -4,7 +4,7 @@
 // a verified certificate, a valid token or a valid password. For anonymous connections:
 //   - the credentials of a call are checked before its body is read (http2_anonymous.cc);
 //   - all share one budget of memory, and some are closed when it is exceeded;
-//   - all share one queue for the port's thread, which gets at most half of it while others have work (port.cc).
+//   - those of a loop share one queue, which gets at most half of its time while others have work (port_loop.cc).
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_
@@ -24,7 +24,7 @@
 
 namespace lockstep::server::rpc {
 
-// The functions are called on the port's thread.
+// The functions are called on the thread of the connection's loop.
 struct AnonymousPolicy {
   std::function<bool()> requires_credentials = [] { return false; };
   // Completes the call with OK if its metadata proves a user, and else with the error for the method `path`.

@@ -77,7 +77,7 @@ std::size_t Http2Connection::NextPieceBytes(int pieces_taken) const {
 }
 
 std::shared_ptr<void> Http2Connection::TakeAnonymousTicket() const {
-  const std::shared_ptr<void>& ticket = dependencies_.anonymous_ticket;
+  const std::shared_ptr<void>& ticket = usage_.anonymous_ticket;
   return ticket.use_count() <= kAnonymousCallsMax ? ticket : nullptr;
 }
 
@@ -151,10 +151,11 @@ Status Http2Connection::AdmitAnonymous(const Stream& stream, std::size_t bytes) 
   if (is_watch && stream.exchange == nullptr && streams_.size() > kAnonymousStreamsMax / 2) {
     return stream.TemporaryError(stream.denial.code, stream.denial.text);
   }
-  return dependencies_.denied_requests.Admit({.bytes = bytes + stream.metadata_bytes(),
-                                              .is_watch = is_watch,
-                                              .is_first = stream.messages == 0},
-                                             stream.denial, now_);
+  const net::MutexLock lock(usage_.mutex);
+  return usage_.denied_requests.Admit({.bytes = bytes + stream.metadata_bytes(),
+                                       .is_watch = is_watch,
+                                       .is_first = stream.messages == 0},
+                                      stream.denial, now_);
 }
 
 }  // namespace lockstep::server::rpc

@@ -84,13 +84,13 @@ Http2Connection::~Http2Connection() {
     ReleaseReceived(*stream, stream->receiving);
   }
   streams_.clear();
-  dependencies_.busy_connections -= serving_ > 0 ? 1 : 0;
-  dependencies_.serving_bytes -= serving_bytes_;
+  usage_.busy_connections -= serving_ > 0 ? 1 : 0;
+  usage_.serving_bytes -= serving_bytes_;
   nghttp2_session_del(session_);
 }
 
 bool Http2Connection::Receive(std::string_view bytes, Instant now) {
-  now_ = now;
+  AdvanceTo(now);
   LiftStreamLimit();
   std::string stored;
   if (!input_.empty()) {
@@ -144,7 +144,7 @@ bool Http2Connection::is_established() const {
 
 void Http2Connection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr); }
 
-void Http2Connection::Tick(Instant now) {
+void Http2Connection::AdvanceTo(Instant now) {
   now_ = now;
   const std::int64_t seconds = (now - last_decay_).ns / Seconds(1).ns;
   if (seconds > 0) {
@@ -152,7 +152,12 @@ void Http2Connection::Tick(Instant now) {
         0, abuse_score_ - kAbuseDecayPerSecond * std::min<std::int64_t>(seconds, kAbuseScoreMax)));
     last_decay_ = now;
   }
+}
+
+Instant Http2Connection::Tick(Instant now) {
+  AdvanceTo(now);
   const bool over_budget = is_over_budget();
+  Instant next = Instant::Never();
   for (auto& [id, stream] : streams_) {
     if (now >= stream->deadline && !stream->ignores_input) {
       RespondError(*stream, {absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"});
@@ -160,7 +165,9 @@ void Http2Connection::Tick(Instant now) {
     EndIfUnread(*stream, over_budget);
     EndIfIncomplete(*stream, over_budget);
     stream->QueueIfUnblocked();
+    next = std::min(next, stream->may_stall() ? now : stream->deadline);
   }
+  return next;
 }
 
 void Http2Connection::Drain() {
@@ -185,7 +192,7 @@ Http2Connection::Stream* Http2Connection::Find(std::int32_t id) {
 // Receiving requests.
 
 bool Http2Connection::BeginStream(std::int32_t id) {
-  if (dependencies_.streams >= dependencies_.streams_max && streams_.size() >= kGuaranteedStreams) {
+  if (usage_.streams >= dependencies_.streams_max && streams_.size() >= kGuaranteedStreams) {
     abuse_score_ += kResetPenalty;
     return false;
   }
@@ -377,9 +384,8 @@ void Http2Connection::BeginLargeRequest(Stream& stream) {
   large_requests_.emplace(stream.id, &stream);
   large_request_bytes_ += stream.prefix.length;
   // Interleaved requests complete late, so they may take only a part of the memory that is left.
-  const std::size_t left =
-      dependencies_.receiving_bytes_max -
-      std::min(dependencies_.receiving_bytes_max, dependencies_.receiving_bytes);
+  const std::size_t left = dependencies_.receiving_bytes_max -
+                           std::min(dependencies_.receiving_bytes_max, usage_.receiving_bytes.load());
   if (large_requests_.size() > 1 && large_request_bytes_ > left / kLargeRequestShare &&
       !std::exchange(has_narrow_windows_, true)) {
     SetStreamWindow(kNarrowWindow);
@@ -421,7 +427,7 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
 }
 
 bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
-  std::size_t& all = dependencies_.receiving_bytes;
+  const std::size_t all = usage_.receiving_bytes;
   const std::size_t max = dependencies_.receiving_bytes_max;
   const bool is_tiny = std::max<std::size_t>(bytes, stream.prefix.length) <= kTinyRequestBytes;
   // A small request that arrives whole is served even when others have filled the buffers.
@@ -432,22 +438,23 @@ bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
   // Large requests wait for their turn instead.
   const bool exceeds_served = stream.exchange == nullptr && !is_tiny &&
                               Prefix::kBytes + stream.prefix.length <= kNarrowWindow &&
-                              dependencies_.serving_bytes > dependencies_.serving_bytes_max;
+                              usage_.serving_bytes > dependencies_.serving_bytes_max;
   if (exceeds_served || (all != stream.receiving && all + bytes > max && !is_guaranteed)) {
-    RespondError(stream,
-                 stream.TemporaryError(absl::StatusCode::kResourceExhausted,
-                                       absl::StrCat("too many requests in flight: ",
-                                                    all + dependencies_.serving_bytes, " bytes")));
+    RespondError(stream, stream.TemporaryError(absl::StatusCode::kResourceExhausted,
+                                               absl::StrCat("too many requests in flight: ",
+                                                            all + usage_.serving_bytes, " bytes")));
     return false;
   }
-  all += bytes;
+  usage_.receiving_bytes += bytes;
   stream.receiving += bytes;
   return true;
 }
 
 void Http2Connection::ReleaseReceived(Stream& stream, std::size_t bytes) {
-  dependencies_.receiving_bytes -= bytes;
-  stream.receiving -= bytes;
+  if (bytes != 0) {
+    usage_.receiving_bytes -= bytes;
+    stream.receiving -= bytes;
+  }
 }
 
 void Http2Connection::HandleMessage(Stream& stream) {
@@ -525,7 +532,7 @@ void Http2Connection::EndRequest(Stream& stream) {
 }
 
 bool Http2Connection::CanServe() const {
-  const std::size_t shares = std::max<std::size_t>(dependencies_.busy_connections, 2);
+  const std::size_t shares = std::max<std::size_t>(usage_.busy_connections, 2);
   const bool has_share = serving_ < kServedMax && serving_ * shares < dependencies_.served.calls &&
                          serving_bytes_ * shares < dependencies_.served.bytes;
   return (serving_ == 0 || has_share) && unsent_unary_bytes_ <= kUnsentUnaryBytesMax;
@@ -544,10 +551,12 @@ void Http2Connection::OpenWindow(std::size_t bytes) {
 
 void Http2Connection::Serve(Stream& stream) {
   ReleaseReceived(stream, stream.receiving);
-  dependencies_.busy_connections += serving_++ == 0 ? 1 : 0;
+  if (serving_++ == 0) {
+    ++usage_.busy_connections;
+  }
   stream.call->request_bytes = stream.call->request.size();
   serving_bytes_ += stream.call->request_bytes;
-  dependencies_.serving_bytes += stream.call->request_bytes;
+  usage_.serving_bytes += stream.call->request_bytes;
   // The stream may be closed before the call returns.
   const Method& method = *stream.method;
   stream.call->counted.emplace(method.counts);

@@ -1,7 +1,7 @@
 // The server side of gRPC on one HTTP/2 connection, without the socket. It turns received bytes into calls, and
 // completed calls into bytes to send. Malformed input can at worst close this connection.
 //
-// A connection belongs to the one thread of its port. It is "anonymous", and has tight limits, until it presents the
+// A connection belongs to one event loop of its port. It is "anonymous", and has tight limits, until it presents the
 // credentials that the port requires.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
@@ -9,6 +9,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -22,6 +23,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "core/types.h"
+#include "net/shell/mutex.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/call_policy.h"
 #include "server/shell/rpc/anonymous.h"
@@ -56,27 +58,37 @@ struct ConnectionOptions {
   AnonymousPolicy anonymous = {};  // limits connections that lack required credentials
 };
 
-// Adds the state that those connections share.
+// What all connections of a port hold, on all its loops. A check and the charge that follows are not one atomic step, so
+// each loop may exceed a limit by one piece of input.
+struct PortUsage {
+  std::size_t request_bytes() const { return receiving_bytes + serving_bytes; }
+
+  std::atomic<std::size_t> receiving_bytes = 0;
+  std::atomic<std::size_t> finished_bytes = 0;    // the unsent responses of finished calls
+  std::atomic<std::size_t> busy_connections = 0;  // connections with calls being served
+  std::atomic<std::size_t> serving_bytes = 0;     // the size of those calls' requests
+  std::atomic<std::size_t> streams = 0;
+
+  // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.
+  const std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
+  net::Mutex mutex;
+  DeniedRequestAllowance denied_requests ABSL_GUARDED_BY(mutex);
+};
+
+// Adds the state that the connections of one loop share.
 struct Dependencies : ConnectionOptions {
   // Schedules Http2Connection::Wake(). Thread-safe.
   std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
   CallReturn* returns = nullptr;  // receives served calls, and passes them to Respond()
-  std::size_t receiving_bytes = 0;
-  std::size_t finished_bytes = 0;    // the unsent responses of finished calls
-  std::size_t busy_connections = 0;  // connections with calls being served
-  std::size_t serving_bytes = 0;     // the size of those calls' requests
-  // Beyond this much of them, only tiny requests and large ones are accepted.
+  std::shared_ptr<PortUsage> usage = std::make_shared<PortUsage>();
+  Instant now;  // Receive() and Tick() set it too
+  // Beyond this much of PortUsage::serving_bytes, only tiny requests and large ones are accepted.
   std::size_t serving_bytes_max = SIZE_MAX;
   // Slow readers must then return their memory, as paused ones must.
   bool is_memory_overdrawn = false;
 
   // Limits the open streams of all connections. Each connection is always allowed a few.
   std::size_t streams_max = 100'000;
-  std::size_t streams = 0;
-
-  DeniedRequestAllowance denied_requests;
-  // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.
-  std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
 
   // IDs of connections that have new output, perhaps without any input. The port calls TakeOutput() on them and clears
   // the list.
@@ -130,9 +142,9 @@ class Http2Connection {
   // Queues an HTTP/2 PING.
   void Ping();
 
-  // Call it about once a second. Decays the abuse score, by which a flood of useless frames closes the connection, and
-  // times out incomplete requests and unread responses.
-  void Tick(Instant now);
+  // Times out calls, incomplete requests and unread responses. Returns when to call it again, unless another method is
+  // called before: `now` stands for about a second later.
+  Instant Tick(Instant now);
 
   // Sends GOAWAY and ends streaming calls. Unary calls that the client makes before it reads the GOAWAY are served.
   void Drain();
@@ -151,6 +163,8 @@ class Http2Connection {
   class PageCall;
   class Callbacks;
 
+  // Sets the time, and decays the abuse score, by which a flood of useless frames closes the connection.
+  void AdvanceTo(Instant now);
   Stream* Find(std::int32_t id);
   // Returns false if too many streams are open.
   bool BeginStream(std::int32_t id);
@@ -220,6 +234,8 @@ class Http2Connection {
   const std::shared_ptr<const std::string> peer_;
   std::shared_ptr<const std::string> common_name_;
   Dependencies& dependencies_;
+  PortUsage& usage_ = *dependencies_.usage;
+  Instant& now_ = dependencies_.now;
   nghttp2_session* session_ = nullptr;
   std::int64_t session_bytes_ = 0;  // allocated by nghttp2
   FrameFilter filter_;  // drops resets of unopened streams, which nghttp2 treats as fatal
@@ -245,7 +261,6 @@ class Http2Connection {
   Instant last_decay_;   // when abuse_score_ last decayed
   Instant last_data_sent_;
   bool drain_acked_ = false;
-  Instant now_;
 };
 
 }  // namespace lockstep::server::rpc

@@ -80,9 +80,11 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
   if (call->origin.stream == page_stream_) {
     page_stream_ = 0;
   } else {
-    dependencies_.busy_connections -= --serving_ == 0 ? 1 : 0;
+    if (--serving_ == 0) {
+      --usage_.busy_connections;
+    }
     serving_bytes_ -= call->request_bytes;
-    dependencies_.serving_bytes -= call->request_bytes;
+    usage_.serving_bytes -= call->request_bytes;
   }
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->ignores_input = true;
@@ -282,11 +284,11 @@ void Http2Connection::AppendApiBody(Stream& stream, std::string_view data) {
   } else if (request.body.size() + data.size() > body_max) {
     request.received = absl::ResourceExhaustedError(
         absl::StrCat("the request body exceeds the limit of ", body_max, " bytes"));
-  } else if (dependencies_.receiving_bytes + data.size() > dependencies_.receiving_bytes_max) {
+  } else if (usage_.receiving_bytes + data.size() > dependencies_.receiving_bytes_max) {
     request.received = absl::ResourceExhaustedError("too many requests");
   } else {
     request.body.append(data);
-    dependencies_.receiving_bytes += data.size();
+    usage_.receiving_bytes += data.size();
     stream.receiving += data.size();
     return;
   }

@@ -51,12 +51,14 @@ class Http2Connection::PageCall final : public Call {
 
 struct Http2Connection::Stream final : public Client {
   Stream(Http2Connection* owner, std::int32_t number) : connection(*owner), id(number) {
-    ++connection.dependencies_.streams;
+    ++connection.usage_.streams;
   }
   ~Stream() override {
-    --connection.dependencies_.streams;
+    --connection.usage_.streams;
     unsent_total() -= counted;
-    connection.dependencies_.finished_bytes -= counted_as_finished;
+    if (counted_as_finished != 0) {
+      connection.usage_.finished_bytes -= counted_as_finished;
+    }
   }
 
   void Send(const google::protobuf::MessageLite& next) override { SendOne(next); }
@@ -177,7 +179,7 @@ struct Http2Connection::Stream final : public Client {
     unsent_total() += bytes - counted;
     counted = bytes;
     if (finished) {
-      connection.dependencies_.finished_bytes += bytes - std::exchange(counted_as_finished, bytes);
+      connection.usage_.finished_bytes += bytes - std::exchange(counted_as_finished, bytes);
     }
   }
   bool must_wait() const {
@@ -188,6 +190,11 @@ struct Http2Connection::Stream final : public Client {
     return (exchange != nullptr && exchange->blocks_others()) ||
            (finished && call != nullptr && call->blocks_others()) ||
            (api_response != nullptr && api_response->blocks_others());
+  }
+  // Whether it waits for its client to send or to read, or for its exchange to accept input.
+  bool may_stall() const {
+    return waiting_bytes() > 0 || awaits_writable || !buffered_input.empty() ||
+           (!half_closed && (exchange == nullptr || prefix_size != 0));
   }
   bool is_busy() const { return exchange != nullptr && !exchange->accepts_messages(); }
   // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.
@@ -231,7 +238,7 @@ struct Http2Connection::Stream final : public Client {
   std::array<char, Prefix::kBytes> prefix_bytes{};
   std::size_t prefix_size = 0;  // bytes received
   Prefix prefix;
-  std::size_t receiving = 0;  // counted in Dependencies::receiving_bytes
+  std::size_t receiving = 0;  // counted in PortUsage::receiving_bytes
   std::string message;
   Instant last_progress;                   // when data was last received or sent
   Instant unread_since = connection.now_;  // when the client last had nothing to read
@@ -264,7 +271,7 @@ struct Http2Connection::Stream final : public Client {
   std::list<Part> parts;                // follow `out`; non-empty only while `out` has unsent bytes
   std::size_t unencoded_bytes = 0;      // the size of `parts`
   std::size_t counted = 0;              // in unsent_total()
-  std::size_t counted_as_finished = 0;  // in Dependencies::finished_bytes
+  std::size_t counted_as_finished = 0;  // in PortUsage::finished_bytes
   bool finished = false;                // nothing follows `out` and `parts` but `status`
   bool deferred = false;                // nghttp2 requests no data until Resume()
   bool is_page = false;                 // a plain HTTP response, also of the API: no trailers

@@ -13,9 +13,8 @@
 namespace lockstep::server::rpc {
 
 bool Http2Connection::is_over_budget() const {
-  const Dependencies& port = dependencies_;
-  return port.receiving_bytes + port.finished_bytes >= port.buffer_budget_bytes ||
-         2 * port.streams > port.streams_max || has_narrow_windows_ ||
+  return usage_.receiving_bytes + usage_.finished_bytes >= dependencies_.buffer_budget_bytes ||
+         2 * usage_.streams > dependencies_.streams_max || has_narrow_windows_ ||
          (unsent_unary_bytes_ > kUnsentUnaryBytesMax && !waiting_.empty()) ||
          (!streams_are_writable() && !unblocked_.empty());
 }

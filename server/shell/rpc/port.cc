@@ -1,705 +1,111 @@
 #include "server/shell/rpc/port.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <pthread.h>
-#include <sys/epoll.h>
-#include <sys/eventfd.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-#include <algorithm>
-#include <array>
-#include <cerrno>
 #include <chrono>
+#include <future>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "server/shell/os/deferred_wakes.h"
-#include "server/shell/rpc/anonymous.h"
-#include "server/shell/rpc/chain_verifier.h"
-#include "server/shell/rpc/port_connection.h"
-#include "server/shell/rpc/relay.h"
+#include "server/shell/rpc/loop_load.h"
+#include "server/shell/rpc/port_loop.h"
+#include "server/shell/rpc/port_state.h"
 
 namespace lockstep::server::rpc {
-namespace {
 
-constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+Port::Port(PortOptions options) : Port(std::vector{std::move(options)}) {}
 
-// Limits per connection and turn, so that no client starves the others.
-constexpr std::size_t kReadBytes = 64 << 10;
-constexpr std::size_t kShortReadBytes = 4 << 10;  // for what may begin an upload that must wait
-constexpr std::size_t kWriteBytes = 128 << 10;
-constexpr int kWritesPerTurn = 8;
-constexpr int kReadsAtShutdown = 16;
-
-// The input and the time without output after which Receive() sends a sign of life.
-constexpr std::size_t kSilentReadBytes = 4 << 10;
-constexpr Duration kSilentReadTime = Milliseconds(100);
-
-// The input that a lingering connection may discard.
-constexpr std::size_t kLingerBytesMax = 1 << 20;
-// The poll interval while the port drains, a SAN verification or an upload is pending, or the data may need
-// the memory of a list.
-constexpr Duration kPollTick = Milliseconds(20);
-// Anonymous connections get at least this much of each turn.
-constexpr Duration kAnonymousSliceMin = Milliseconds(1);
-// Charged for a new connection, until the next tick.
-constexpr std::size_t kIdleConnectionBytes = 32 << 10;
-
-constexpr std::uint64_t kWakeId = 0;
-constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
-
-Instant Now() {
-  return {std::chrono::duration_cast<std::chrono::nanoseconds>(
-              std::chrono::steady_clock::now().time_since_epoch())
-              .count()};
-}
-
-// Megabytes in the send buffer would hide a slow reader's progress, and take memory that no ledger counts. Has no effect
-// on Unix sockets.
-void LimitUnsentBytes(int connection) {
-  constexpr int kUnsentBytesMax = 128 << 10;
-  setsockopt(connection, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax, sizeof(kUnsentBytesMax));
-}
-
-// Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
-std::string PeerOf(int connection, std::uint64_t id) {
-  sockaddr_storage address{};
-  socklen_t length = sizeof(address);
-  if (getpeername(connection, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
-    return "unknown";
+Port::Port(std::vector<PortOptions> loops) {
+  CORE_ASSERT(!loops.empty());
+  const std::string name = loops.front().name;
+  state_ = std::make_unique<PortState>(loops.front());
+  for (PortOptions& options : loops) {
+    state_->loops.push_back(std::make_unique<PortLoop>(std::move(options), state_.get()));
   }
-  if (address.ss_family == AF_UNIX) {
-    return absl::StrCat("unix:", id);
+  for (std::size_t i = 0; i < loops.size(); ++i) {
+    state_->loops[i]->Start(i == 0 ? name : absl::StrCat(name, "-", i + 1));
   }
-  std::array<char, INET6_ADDRSTRLEN> text{};
-  if (address.ss_family == AF_INET6) {
-    const auto& v6 = reinterpret_cast<const sockaddr_in6&>(address);
-    if (IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr)) {
-      inet_ntop(AF_INET, &v6.sin6_addr.s6_addr[12], text.data(), text.size());
-      return absl::StrCat("ipv4:", text.data(), ":", ntohs(v6.sin6_port));
-    }
-    inet_ntop(AF_INET6, &v6.sin6_addr, text.data(), text.size());
-    return absl::StrCat("ipv6:%5B", text.data(), "%5D:", ntohs(v6.sin6_port));
-  }
-  const auto& v4 = reinterpret_cast<const sockaddr_in&>(address);
-  inet_ntop(AF_INET, &v4.sin_addr, text.data(), text.size());
-  return absl::StrCat("ipv4:", text.data(), ":", ntohs(v4.sin_port));
+  slow_thread_ = std::thread([this, name] {
+    pthread_setname_np(pthread_self(), (name + "-long").c_str());
+    RunSlowCalls();
+  });
 }
 
-}  // namespace
-
-Port::Port(PortOptions options)
-    : options_(std::move(options)),
-      dependencies_{options_},
-      input_(kReadBytes),
-      tick_(options_.keepalive_interval == Duration()
-                ? Seconds(1)
-                : std::clamp(options_.keepalive_interval / 4, Milliseconds(50), Seconds(1))) {
-  dependencies_.returns = this;
-  dependencies_.wake = [this](std::uint64_t id, std::int32_t stream) {
-    Run([this, id, stream] {
-      const auto found = connections_.find(id);
-      if (found != connections_.end() && found->second->http2 != nullptr) {
-        found->second->http2->Wake(stream);
-        ScheduleWrite(*found->second);
-      }
-    });
-  };
-  epoll_ = epoll_create1(EPOLL_CLOEXEC);
-  wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  CORE_ASSERT(epoll_ >= 0 && wake_ >= 0);
-  std::uint32_t watched = 0;
-  // Each write is a new edge, so the counter need not be read.
-  SetEvents(wake_, kWakeId, &watched, EPOLLIN | EPOLLET);
-  thread_ = std::thread([this] { Loop(); });
-  slow_thread_ = std::thread([this] { RunSlowCalls(); });
-}
-
-Port::~Port() {
-  Stop(Duration{0});
-  close(epoll_);
-  close(wake_);
-  for (const auto& [descriptor, is_plaintext] : accepted_) {
-    close(descriptor);
-  }
-}
-
-// Other threads.
-
-void Port::WakeLocked() {
-  if (std::exchange(asleep_, false)) {
-    DeferredWakes::Wake(wake_);
-  }
-}
+Port::~Port() { Stop(Duration{0}); }
 
 void Port::Serve(int connection, bool is_plaintext) {
-  const net::MutexLock lock(mutex_);
-  accepted_.emplace_back(connection, is_plaintext);
-  WakeLocked();
-}
-
-void Port::Return(std::unique_ptr<Call> call) {
-  if (call->is_slow()) {
-    slow_calls_.Put(std::move(call));
-    return;
+  std::vector<LoopLoad> loads;
+  loads.reserve(state_->loops.size());
+  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+    loads.push_back(loop->load());
   }
-  const net::MutexLock lock(mutex_);
-  returned_.push_back(std::move(call));
-  WakeLocked();
+  std::uint64_t id = 0;
+  {
+    const net::MutexLock lock(state_->mutex);
+    id = state_->NewConnectionId(LeastLoaded(loads));
+  }
+  state_->LoopOf(id).Serve({.id = id, .descriptor = connection, .is_plaintext = is_plaintext});
 }
 
-void Port::Run(std::function<void()> task) {
-  const net::MutexLock lock(mutex_);
-  tasks_.push_back(std::move(task));
-  WakeLocked();
+void Port::Run(std::function<void()> task, std::size_t loop) {
+  state_->loops.at(loop)->Run(std::move(task));
 }
 
-std::size_t Port::waiting_responses() {
-  const net::MutexLock lock(mutex_);
-  return returned_.size() + slow_calls_.size();
+std::size_t Port::waiting_responses() const {
+  std::size_t count = state_->slow_calls.size();
+  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+    count += loop->waiting_responses();
+  }
+  return count;
+}
+
+Traffic Port::traffic() const {
+  Traffic total;
+  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+    const Traffic traffic = loop->traffic();
+    total.received_bytes += traffic.received_bytes;
+    total.sent_bytes += traffic.sent_bytes;
+  }
+  return total;
 }
 
 void Port::Drain(Duration grace) {
-  const auto drained = std::make_shared<std::promise<void>>();  // may outlive this call
-  Run([this, drained] {
-    StartDraining();
-    drained_ = drained;
-  });
-  drained->get_future().wait_for(std::chrono::nanoseconds(grace.ns));
+  const auto end = std::chrono::steady_clock::now() + std::chrono::nanoseconds(grace.ns);
+  std::vector<std::future<void>> drains;
+  drains.reserve(state_->loops.size());
+  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+    drains.push_back(loop->Drain());
+  }
+  for (const std::future<void>& drain : drains) {
+    drain.wait_until(end);
+  }
 }
 
 void Port::Stop(Duration grace) {
-  if (!thread_.joinable()) {
+  if (!slow_thread_.joinable()) {
     return;
   }
-  {
-    const net::MutexLock lock(mutex_);
-    stopping_ = true;
-    stop_at_ = Now() + grace;
-    asleep_ = false;
-    eventfd_write(wake_, 1);
+  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+    loop->Stop(grace);
   }
-  thread_.join();
-  slow_calls_.Close();
+  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+    loop->Join();
+  }
+  state_->slow_calls.Close();
   slow_thread_.join();
 }
 
 void Port::RunSlowCalls() {
-  pthread_setname_np(pthread_self(), (std::string(options_.name) + "-long").c_str());
   std::vector<std::unique_ptr<Call>> calls;
-  while (slow_calls_.TakeAll(std::nullopt, &calls)) {
+  while (state_->slow_calls.TakeAll(std::nullopt, &calls)) {
     for (std::unique_ptr<Call>& call : calls) {
       call->Complete();
-      const net::MutexLock lock(mutex_);
-      completed_.push_back(std::move(call));
-      WakeLocked();
+      PortLoop& loop = state_->LoopOf(call->origin.connection);
+      loop.ReturnCompleted(std::move(call));
     }
     calls.clear();
   }
-}
-
-// The port's thread.
-
-void Port::Loop() {
-  pthread_setname_np(pthread_self(), options_.name);
-  std::array<epoll_event, 256> events;
-  now_ = Now();
-  next_tick_ = now_ + tick_;
-  while (!Finished()) {
-    ProcessInbox();
-    options_.after_turn();
-    for (const std::uint64_t id : std::exchange(dependencies_.pending_output, {})) {
-      if (const auto found = connections_.find(id); found != connections_.end()) {
-        ScheduleWrite(*found->second);
-      }
-    }
-    for (const std::uint64_t id : std::exchange(scheduled_, {})) {
-      if (const auto found = connections_.find(id); found != connections_.end()) {
-        Connection& connection = *found->second;
-        if (IsAnonymous(connection) || connection.is_accounted) {
-          anonymous_turns_.push_back(id);
-          Account(connection);
-        } else {
-          connection.is_scheduled = false;
-          Write(connection);
-        }
-      }
-    }
-    ServeAnonymous();
-    options_.after_turn();  // writing may have unblocked waiting calls
-    StartUploadTurns();
-    const Duration rest =
-        draining_ || uploads_.has_waiting() || !verifying_.empty() ||
-                (options_.memory->has_limit() && options_.memory->LentToResponses() > 0)
-            ? kPollTick
-            : std::max(next_tick_ - now_, Duration{0});
-    const int wait = unread_.empty() && scheduled_.empty() && anonymous_turns_.empty() && MaySleep()
-                         ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
-                         : 0;
-    const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
-    now_ = Now();
-    for (int i = 0; i < ready; ++i) {
-      OnReady(events[static_cast<std::size_t>(i)].data.u64,
-              events[static_cast<std::size_t>(i)].events);
-    }
-    for (const std::uint64_t id : std::exchange(unread_, {})) {
-      OnReady(id, EPOLLIN);
-    }
-    for (const std::uint64_t id : std::exchange(verifying_, {})) {
-      if (const auto found = connections_.find(id); found != connections_.end()) {
-        Admit(*found->second);
-      }
-    }
-    // While the ledger is overdrawn, the replica waits for the ticks.
-    if (now_ >= next_tick_ ||
-        (now_ + tick_ >= next_tick_ + tick_ / 10 && options_.memory->IsOverdrawn())) {
-      next_tick_ = now_ + tick_;
-      Tick();
-    }
-  }
-  for (auto& [id, connection] : connections_) {
-    shutdown(connection->socket.descriptor(), SHUT_WR);
-    for (int i = 0; i < kReadsAtShutdown && SkipInput(*connection); ++i) {
-    }
-  }
-  connections_.clear();
-}
-
-void Port::ProcessInbox() {
-  std::vector<std::unique_ptr<Call>> returned;
-  std::vector<std::unique_ptr<Call>> completed;
-  std::vector<std::pair<int, bool>> accepted;
-  std::vector<std::function<void()>> tasks;
-  {
-    const net::MutexLock lock(mutex_);
-    returned.swap(returned_);
-    completed.swap(completed_);
-    accepted.swap(accepted_);
-    tasks.swap(tasks_);
-    asleep_ = false;
-  }
-  for (const auto& [descriptor, is_plaintext] : accepted) {
-    Open(descriptor, is_plaintext);
-  }
-  for (const std::function<void()>& task : tasks) {
-    task();
-  }
-  for (std::unique_ptr<Call>& call : returned) {
-    call->Complete();
-    completed.push_back(std::move(call));
-  }
-  for (std::unique_ptr<Call>& call : completed) {
-    const auto found = connections_.find(call->origin.connection);
-    if (found != connections_.end() && found->second->http2 != nullptr) {
-      found->second->http2->Respond(std::move(call));
-      ScheduleWrite(*found->second);
-    }
-  }
-}
-
-bool Port::MaySleep() {
-  const net::MutexLock lock(mutex_);
-  asleep_ = returned_.empty() && completed_.empty() && accepted_.empty() && tasks_.empty() &&
-            stopping_ == draining_;
-  return asleep_;
-}
-
-void Port::Open(int descriptor, bool is_plaintext) {
-  if (draining_) {
-    close(descriptor);
-    return;
-  }
-  MemoryLedger& memory = *options_.memory;
-  if (!HasMemoryForConnection(memory)) {
-    options_.on_refused();
-    close(descriptor);
-    return;
-  }
-  Socket::Tls tls;
-  if (options_.start_tls != nullptr && !is_plaintext) {
-    tls = options_.start_tls(descriptor);
-    if (tls == nullptr) {
-      close(descriptor);
-      return;
-    }
-  }
-  const std::uint64_t id = ++last_id_;
-  Connection& connection =
-      *connections_
-           .emplace(id, std::make_unique<Connection>(id, descriptor, PeerOf(descriptor, id),
-                                                     std::move(tls), now_))
-           .first->second;
-  connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), kIdleConnectionBytes);
-  const std::size_t host_connections = ++connections_by_host_[connection.host()];
-  const bool is_greedy = host_connections > 1 && 2 * host_connections > connections_.size();
-  if (is_greedy && !LeavesMemoryForOtherHosts(memory)) {
-    options_.on_refused();
-    Close(connection);
-    return;
-  }
-  if (is_greedy && !options_.admits_greedy(descriptor)) {
-    Close(connection);
-    return;
-  }
-  SetEvents(descriptor, id, &connection.watched, EPOLLIN);
-  Account(connection);
-}
-
-void Port::OnReady(std::uint64_t id, std::uint32_t events) {
-  if (id == kWakeId) {
-    return;
-  }
-  const auto found = connections_.find(id & ~kInnerBit);
-  if (found == connections_.end()) {
-    return;  // it was closed in this turn
-  }
-  Connection& connection = *found->second;
-  if (connection.verifying) {
-    return;
-  }
-  if (connection.lingering_since != Instant::Never()) {
-    if (!SkipInput(connection)) {
-      Close(connection);
-    }
-    return;
-  }
-  if (connection.relay != nullptr) {
-    PumpRelay(connection);
-    return;
-  }
-  if (IsAnonymous(connection)) {
-    // Stop polling until its turn in ServeAnonymous().
-    SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, 0);
-    ScheduleWrite(connection);
-    return;
-  }
-  if ((events & EPOLLOUT) != 0) {
-    ScheduleWrite(connection);
-  }
-  if ((events & ~EPOLLOUT) != 0 || connection.socket.is_tls()) {
-    Read(connection);
-  }
-}
-
-void Port::Read(Connection& connection) {
-  if (connection.http2 != nullptr &&
-      (connection.http2->is_paused() || connection.http2->has_input())) {
-    connection.last_received = now_;
-    Receive(connection, {});
-    return;
-  }
-  if (AwaitsUploadTurn(connection)) {
-    ScheduleWrite(connection);  // Write() stops polling for input
-    return;
-  }
-  const std::int64_t tls_bytes_before = TlsBytesOfThread();
-  const bool reads_little =
-      uploads_.MustWait(connection.id, dependencies_.receiving_bytes + dependencies_.serving_bytes);
-  const ssize_t read =
-      connection.socket.Read(input_.data(), reads_little ? kShortReadBytes : input_.size());
-  connection.tls_bytes += TlsBytesOfThread() - tls_bytes_before;
-  if (read == Socket::kClosed) {
-    if (!connection.socket.tls_error().empty()) {
-      options_.on_tls_error(connection.peer, connection.socket.tls_error());
-      Linger(connection);  // lets the TLS alert reach the client
-      return;
-    }
-    Close(connection);
-    return;
-  }
-  if (read == Socket::kWouldBlock) {
-    ScheduleWrite(connection);  // TLS may have to write
-    return;
-  }
-  if (connection.socket.has_buffered_input()) {
-    unread_.push_back(connection.id);
-  }
-  const std::string_view bytes(input_.data(), static_cast<std::size_t>(read));
-  connection.last_received = now_;
-  if (connection.http2 != nullptr) {
-    Receive(connection, bytes);
-    uploads_.OnRead(connection.id, bytes.size(), connection.http2->large_request_bytes() > 0);
-  } else {
-    connection.first.append(bytes);
-    Admit(connection);
-  }
-}
-
-void Port::Admit(Connection& connection) {
-  using Verdict = SanVerifier::Verdict;
-  const Verdict verdict =
-      options_.verifies_client_san ? san_verifier_.Verify(connection.socket) : Verdict::kMatch;
-  const bool waited = std::exchange(connection.verifying, verdict == Verdict::kPending);
-  switch (verdict) {
-    case Verdict::kPending:
-      verifying_.push_back(connection.id);
-      SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, 0);
-      return;
-    case Verdict::kMismatch:
-      options_.on_tls_error(connection.peer,
-                            "the certificate's subjectAltName does not match the source address: "
-                            "add the address to it, or set peer-skip-client-san-verification");
-      Linger(connection);
-      return;
-    case Verdict::kMatch:
-      if (waited) {
-        SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
-        unread_.push_back(connection.id);
-      }
-      DetectProtocol(connection, std::exchange(connection.first, {}));
-  }
-}
-
-void Port::DetectProtocol(Connection& connection, std::string first) {
-  if (draining_) {
-    Close(connection);  // before the server's preface, so the client tries another node
-    return;
-  }
-  if (kPreface.substr(0, first.size()) == std::string_view(first).substr(0, kPreface.size())) {
-    if (first.size() < kPreface.size()) {
-      connection.first = std::move(first);
-      return;
-    }
-    if (options_.memory->has_limit()) {
-      LimitUnsentBytes(connection.socket.descriptor());
-    }
-    connection.http2 =
-        std::make_unique<Http2Connection>(connection.id, connection.peer, &dependencies_);
-    if (const X509* const certificate = connection.socket.verified_certificate()) {
-      connection.http2->SetCommonName(CommonNameOf(certificate));
-    }
-    Receive(connection, first);
-    return;
-  }
-  std::array<int, 2> pair{-1, -1};
-  if (options_.serve_http == nullptr ||
-      socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair.data()) != 0) {
-    Close(connection);
-    return;
-  }
-  LimitUnsentBytes(connection.socket.descriptor());
-  options_.serve_http(pair[1], connection.peer, connection.socket.is_tls());
-  connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
-  PumpRelay(connection);
-}
-
-void Port::Receive(Connection& connection, std::string_view bytes) {
-  received_bytes_.fetch_add(bytes.size(), std::memory_order_relaxed);
-  connection.closing = !connection.http2->Receive(bytes, now_) || connection.closing;
-  // On a slow link the sender's ping waits behind its data. Any frame shows it that this end is still reading.
-  connection.read_since_sent += bytes.size();
-  if (connection.read_since_sent >= kSilentReadBytes &&
-      now_ - connection.last_sent >= kSilentReadTime && connection.unsent.empty()) {
-    connection.http2->Ping();
-  }
-  ScheduleWrite(connection);
-}
-
-void Port::PumpRelay(Connection& connection) {
-  Relay& relay = *connection.relay;
-  if (!relay.Pump(connection.socket)) {
-    Close(connection);
-    return;
-  }
-  if (!relay.server_ended()) {
-    connection.last_received = now_;
-  }
-  if (connection.socket.has_buffered_input() &&
-      (relay.client_events(connection.socket) & EPOLLIN) != 0) {
-    unread_.push_back(connection.id);
-  }
-  SetEvents(connection.socket.descriptor(), connection.id, &connection.watched,
-            relay.client_events(connection.socket));
-  SetEvents(relay.inner(), connection.id | kInnerBit, &connection.inner_watched,
-            relay.inner_events());
-}
-
-void Port::ScheduleWrite(Connection& connection) {
-  if (!std::exchange(connection.is_scheduled, true)) {
-    scheduled_.push_back(connection.id);
-  }
-}
-
-void Port::Write(Connection& connection) {
-  if (connection.verifying || connection.lingering_since != Instant::Never()) {
-    return;
-  }
-  const int writes = IsAnonymous(connection) ? 1 : kWritesPerTurn;
-  for (int i = 0; i < writes; ++i) {
-    if (connection.unsent.empty() && connection.http2 != nullptr) {
-      scratch_.clear();
-      connection.http2->TakeOutput(&scratch_, kWriteBytes);
-    }
-    const std::string& out = connection.unsent.empty() ? scratch_ : connection.unsent;
-    if (out.empty() || connection.http2 == nullptr) {
-      break;
-    }
-    const ssize_t taken = connection.socket.Write(out);
-    if (taken == Socket::kClosed) {
-      Close(connection);
-      return;
-    }
-    const std::size_t sent = taken == Socket::kWouldBlock ? 0 : static_cast<std::size_t>(taken);
-    sent_bytes_.fetch_add(sent, std::memory_order_relaxed);
-    if (sent > 0 || connection.unsent.empty()) {
-      connection.last_sent = now_;
-      connection.read_since_sent = 0;
-    }
-    if (connection.unsent.empty()) {
-      connection.unsent.assign(scratch_, sent);
-      scratch_.clear();
-    } else {
-      // Progress on a full socket proves that the client is alive.
-      connection.last_received = sent > 0 ? now_ : connection.last_received;
-      connection.unsent.erase(0, sent);
-    }
-    if (taken == Socket::kWouldBlock) {
-      break;
-    }
-    if (i + 1 == writes) {
-      ScheduleWrite(connection);
-    }
-  }
-  if (connection.closing && connection.unsent.empty()) {
-    Linger(connection);
-    return;
-  }
-  if (connection.http2 != nullptr && connection.http2->is_paused()) {
-    SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, 0);
-    return;
-  }
-  if (connection.http2 != nullptr && connection.http2->has_input()) {
-    unread_.push_back(connection.id);
-  }
-  const bool to_write = !connection.unsent.empty() || connection.socket.waits_to_write();
-  SetEvents(connection.socket.descriptor(), connection.id, &connection.watched,
-            (connection.awaits_upload ? 0U : EPOLLIN) | (to_write ? EPOLLOUT : 0U));
-}
-
-void Port::SetEvents(int descriptor, std::uint64_t id, std::uint32_t* watched,
-                     std::uint32_t events) {
-  if (*watched == events) {
-    return;
-  }
-  epoll_event event{.events = events, .data = {.u64 = id}};
-  // With an empty event mask, epoll would still report a hang-up in every turn.
-  epoll_ctl(epoll_,
-            *watched == 0 ? EPOLL_CTL_ADD
-            : events == 0 ? EPOLL_CTL_DEL
-                          : EPOLL_CTL_MOD,
-            descriptor, &event);
-  *watched = events;
-}
-
-void Port::Linger(Connection& connection) {
-  connection.lingering_since = now_;
-  connection.unsent.clear();
-  connection.http2.reset();  // cancels its calls
-  shutdown(connection.socket.descriptor(), SHUT_WR);
-  SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
-}
-
-bool Port::SkipInput(Connection& connection) {
-  const ssize_t read = recv(connection.socket.descriptor(), input_.data(), input_.size(), 0);
-  if (read <= 0) {
-    return read < 0 && (errno == EAGAIN || errno == EINTR);
-  }
-  connection.skipped += static_cast<std::size_t>(read);
-  return connection.skipped <= kLingerBytesMax;
-}
-
-// Closing the socket also removes it from epoll.
-void Port::Close(Connection& connection) {
-  const auto host = connections_by_host_.find(connection.host());
-  if (--host->second == 0) {
-    connections_by_host_.erase(host);
-  }
-  anonymous_memory_.Remove(connection.id);
-  connections_.erase(connection.id);
-}
-
-bool Port::IsAnonymous(const Connection& connection) const {
-  if (connection.http2 != nullptr) {
-    return connection.http2->is_anonymous();
-  }
-  // The server for HTTP/1.1 has limits of its own.
-  return connection.relay == nullptr &&
-         (!connection.socket.is_established() || dependencies_.anonymous.requires_credentials());
-}
-
-void Port::ServeAnonymous() {
-  if (anonymous_turns_.empty()) {
-    return;
-  }
-  const Instant begin = Now();
-  const Instant end = begin + std::max(begin - now_, kAnonymousSliceMin);
-  do {
-    const std::uint64_t id = anonymous_turns_.front();
-    anonymous_turns_.pop_front();
-    // Each step may close the connection.
-    const auto step = [this, id](const auto& action) {
-      if (const auto found = connections_.find(id); found != connections_.end()) {
-        action(*found->second);
-      }
-    };
-    step([this](Connection& connection) {
-      if (!connection.verifying && connection.lingering_since == Instant::Never() &&
-          connection.relay == nullptr) {
-        Read(connection);
-      }
-    });
-    step([this](Connection& connection) {
-      connection.is_scheduled = false;
-      if (connection.relay == nullptr) {
-        Write(connection);
-      }
-    });
-    step([this](Connection& connection) { Account(connection); });
-  } while (!anonymous_turns_.empty() && Now() < end);
-}
-
-void Port::StartDraining() {
-  if (std::exchange(draining_, true)) {
-    return;
-  }
-  for (auto& [id, connection] : connections_) {
-    if (connection->http2 != nullptr) {
-      connection->http2->Drain();
-      ScheduleWrite(*connection);
-    }
-  }
-}
-
-bool Port::Drained() const {
-  return std::all_of(connections_.begin(), connections_.end(), [](const auto& each) {
-    const Connection& connection = *each.second;
-    return connection.http2 != nullptr
-               ? connection.http2->drained() && connection.unsent.empty() &&
-                     !connection.is_scheduled
-               : connection.relay == nullptr || !connection.relay->awaits_response();
-  });
-}
-
-bool Port::Finished() {
-  if (stop_by_ == Instant::Never()) {
-    const net::MutexLock lock(mutex_);
-    if (stopping_) {
-      stop_by_ = stop_at_;
-      StartDraining();
-    }
-  }
-  if (!draining_) {
-    return false;
-  }
-  const bool drained = Drained();
-  if (drained && drained_ != nullptr) {
-    std::exchange(drained_, nullptr)->set_value();
-  }
-  return stop_by_ != Instant::Never() && (drained || now_ >= stop_by_);
 }
 
 }  // namespace lockstep::server::rpc

@@ -1,4 +1,4 @@
-// The state that a Port keeps for each connection.
+// The state that a PortLoop keeps for each connection.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_PORT_CONNECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_PORT_CONNECTION_H_
@@ -10,12 +10,12 @@
 #include <string>
 #include <utility>
 
-#include "server/shell/rpc/port.h"
+#include "server/shell/rpc/port_loop.h"
 #include "server/shell/rpc/relay.h"
 
 namespace lockstep::server::rpc {
 
-struct Port::Connection {
+struct PortLoop::Connection {
   // Charged for the objects of a connection, and for those of OpenSSL before its first read.
   static constexpr std::size_t kConnectionBytes = 2 << 10;
   static constexpr std::size_t kTlsConnectionBytes = 16 << 10;
@@ -54,9 +54,9 @@ struct Port::Connection {
 
   std::string unsent;
   bool verifying = false;      // it is in verifying_
-  bool awaits_upload = false;  // it is queued in uploads_
+  bool awaits_upload = false;  // it is in PortState::uploads
   bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
-  bool is_accounted = false;   // it is in anonymous_memory_
+  bool is_accounted = false;   // it is in PortState::anonymous_memory
   std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
   MemoryHold memory;
   bool closing = false;  // linger once all output is sent

@@ -27,6 +27,13 @@ inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
   return ledger.used(kAccount) < ledger.Attainable(kAccount) / 8 * 7;
 }
 
+// If not, MustCloseConnection() stays false however much the data grows.
+inline bool MayHaveToCloseConnections(const MemoryLedger& ledger) {
+  constexpr auto kAccount = MemoryAccount::kConnections;
+  return ledger.has_limit() &&
+         ledger.used(kAccount) > ledger.Minimum(kAccount) + ledger.bytes_max() / 32;
+}
+
 inline bool MustCloseConnection(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
   return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.bytes_max() / 32;

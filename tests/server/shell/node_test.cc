@@ -286,7 +286,7 @@ TEST(PortWatchTest, TellsOfAPortThatDoesNotAnswer) {
   EXPECT_FALSE(told_answered);
   for (int i = 0; i < 50 && !told_answered; ++i) {  // a busy machine may not ask in time
     {
-      rpc::Port served({});
+      rpc::Port served{rpc::PortOptions()};
       const absl::StatusOr<std::unique_ptr<Listener>> open = Listener::Bind(address);
       ASSERT_TRUE(open.ok()) << open.status();
       ASSERT_TRUE((*open)->Start(0, [&](int connection) { served.Serve(connection); }).ok());

@@ -53,7 +53,7 @@ TEST_F(AnonymousConnectionTest, NoBodyIsReadBeforeTheCheckAndOneValidTokenIsEnou
   client_.Call(kUnary, std::string(500'000, 'v'));
   Pump();
   EXPECT_TRUE(connection_->is_paused());
-  EXPECT_EQ(dependencies_.receiving_bytes, 0U);
+  EXPECT_EQ(dependencies_.usage->receiving_bytes, 0U);
   EXPECT_EQ(CompleteChecks(), 1);
   EXPECT_EQ(served_.size(), 2U);
   EXPECT_FALSE(connection_->is_anonymous());
@@ -77,7 +77,10 @@ TEST_F(AnonymousConnectionTest, OnlyFewSmallDeniedCallsReachTheirMethod) {
 
 TEST_F(AnonymousConnectionTest, EachDeniedWatchStreamGetsAResponseAndMayResume) {
   dependencies_.methods[kEcho].access = Access::kKnownToken;
-  dependencies_.denied_requests = DeniedRequestAllowance(0);
+  {
+    const net::MutexLock lock(dependencies_.usage->mutex);
+    dependencies_.usage->denied_requests = DeniedRequestAllowance(0);
+  }
   const std::string create = Framed(Message("create"));
   const std::int32_t stream = client_.CallRaw(kEcho, create + create, {{"token", "expired"}});
   CompleteChecks();
@@ -136,7 +139,7 @@ TEST_F(AnonymousConnectionTest, BoundsTheFramesPerTurn) {
     client_.Call(kLogin, "name");
   }
   ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
-  EXPECT_LE(dependencies_.streams, 32U);
+  EXPECT_LE(dependencies_.usage->streams, 32U);
   CompleteChecks();
   EXPECT_EQ(served_.size(), 90U);
 }

@@ -93,7 +93,7 @@ TEST_F(Http2ConnectionTest, RejectsMalformedCalls) {
   EXPECT_EQ(StatusOf(no_coding), "13");
   EXPECT_TRUE(served_.empty());
   EXPECT_TRUE(connection_->idle());
-  EXPECT_EQ(dependencies_.receiving_bytes, 0u);
+  EXPECT_EQ(dependencies_.usage->receiving_bytes, 0u);
 }
 
 TEST_F(Http2ConnectionTest, OversizedRequestFailsEarlyWithoutAffectingOthers) {
@@ -106,7 +106,7 @@ TEST_F(Http2ConnectionTest, OversizedRequestFailsEarlyWithoutAffectingOthers) {
   EXPECT_EQ(StatusOf(stream), "8");
   EXPECT_NE(StatusTextOf(stream).find("message larger than max"), std::string::npos);
   EXPECT_TRUE(client_.response(stream).closed) << "the rest need not be sent";
-  EXPECT_EQ(dependencies_.receiving_bytes, 0u);
+  EXPECT_EQ(dependencies_.usage->receiving_bytes, 0u);
   RespondToNext();
   Pump();
   EXPECT_EQ(StatusOf(other), "0");
@@ -122,13 +122,13 @@ TEST_F(Http2ConnectionTest, IncompleteRequestsShareAMemoryLimit) {
     EXPECT_TRUE(Pump());
     return stream;
   };
-  dependencies_.receiving_bytes = 3 * kArrived;  // on other connections
+  dependencies_.usage->receiving_bytes = 3 * kArrived;  // on other connections
   EXPECT_EQ(StatusOf(upload()), "8");
-  ASSERT_EQ(std::exchange(dependencies_.receiving_bytes, 0), 3 * kArrived);
+  ASSERT_EQ(dependencies_.usage->receiving_bytes.exchange(0), 3 * kArrived);
 
   // On one connection, flow control holds the later ones back.
   const std::vector<std::int32_t> streams = {upload(), upload(), upload(), upload()};
-  const std::size_t received = dependencies_.receiving_bytes;
+  const std::size_t received = dependencies_.usage->receiving_bytes;
   EXPECT_LE(received, dependencies_.receiving_bytes_max);
   for (const std::int32_t stream : streams) {
     EXPECT_EQ(StatusOf(stream), "");
@@ -136,13 +136,13 @@ TEST_F(Http2ConnectionTest, IncompleteRequestsShareAMemoryLimit) {
   // Canceled and timed-out requests release their bytes.
   client_.Cancel(streams[0]);
   ASSERT_TRUE(Pump());
-  EXPECT_EQ(dependencies_.receiving_bytes, received - kArrived);
+  EXPECT_EQ(dependencies_.usage->receiving_bytes, received - kArrived);
   for (int round = 0; round < 3; ++round) {  // a request's time begins with its turn
     now_ = now_ + Seconds(61);
     connection_->Tick(now_);
     ASSERT_TRUE(Pump());
   }
-  EXPECT_EQ(dependencies_.receiving_bytes, 0u);
+  EXPECT_EQ(dependencies_.usage->receiving_bytes, 0u);
   EXPECT_EQ(StatusOf(streams[1]), "4");
 }
 
@@ -452,7 +452,7 @@ TEST_F(Http2ConnectionTest, FlowControlHoldsBackAClientWhoseRequestsWait) {
     ASSERT_TRUE(Pump());
   }
   EXPECT_EQ(served_.size(), 5u);
-  EXPECT_LE(dependencies_.receiving_bytes, 1u << 20);
+  EXPECT_LE(dependencies_.usage->receiving_bytes, 1u << 20);
   EXPECT_EQ(StatusOf(streams.back()), "");
   while (!served_.empty()) {
     RespondToNext();
@@ -460,7 +460,7 @@ TEST_F(Http2ConnectionTest, FlowControlHoldsBackAClientWhoseRequestsWait) {
   }
   EXPECT_TRUE(std::all_of(streams.begin(), streams.end(),
                           [this](std::int32_t stream) { return StatusOf(stream) == "0"; }));
-  EXPECT_EQ(dependencies_.busy_connections, 0u);
+  EXPECT_EQ(dependencies_.usage->busy_connections, 0u);
 }
 
 TEST_F(Http2ConnectionTest, ABurstOfLargeRequestsArrivesAFewAtATime) {
@@ -488,14 +488,14 @@ TEST_F(Http2ConnectionTest, ABurstOfLargeRequestsArrivesAFewAtATime) {
 
 TEST_F(Http2ConnectionTest, BusyConnectionsShareTheConcurrencyLimit) {
   dependencies_.served.calls = 12;
-  dependencies_.busy_connections = 3;
+  dependencies_.usage->busy_connections = 3;
   for (int i = 0; i < 10; ++i) {
     client_.Call(kUnary, "");
   }
   ASSERT_TRUE(Pump());
   EXPECT_EQ(served_.size(), 3u);
   connection_.reset();
-  EXPECT_EQ(dependencies_.busy_connections, 3u);
+  EXPECT_EQ(dependencies_.usage->busy_connections, 3u);
 }
 
 }  // namespace

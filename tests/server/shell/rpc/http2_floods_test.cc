@@ -148,7 +148,7 @@ TEST_F(Http2FloodTest, StreamsShareALimitOnUnsentBytes) {
   }
   EXPECT_GT(connection_->unsent_bytes(), 10'000'000u);
   EXPECT_LT(connection_->unsent_bytes(), 20'000'000u);
-  EXPECT_LE(dependencies_.receiving_bytes, dependencies_.receiving_bytes_max);
+  EXPECT_LE(dependencies_.usage->receiving_bytes, dependencies_.receiving_bytes_max);
 }
 
 TEST_F(Http2FloodTest, UnreadResponseTimesOut) {
@@ -178,7 +178,7 @@ TEST_F(Http2FloodTest, PausedCallsEndOnlyWhileThePortIsOverBudget) {
   now_ = now_ + Seconds(3600);
   connection_->Tick(now_);
   Pump();
-  EXPECT_EQ(dependencies_.streams, 3U);
+  EXPECT_EQ(dependencies_.usage->streams, 3U);
 
   const std::int32_t later = client_.Call(kUnary, "");
   Pump();
@@ -191,7 +191,7 @@ TEST_F(Http2FloodTest, PausedCallsEndOnlyWhileThePortIsOverBudget) {
   EXPECT_EQ(StatusOf(incomplete), "4");
   EXPECT_FALSE(client_.response(later).closed);
   connection_.reset();
-  EXPECT_EQ(dependencies_.finished_bytes, 0U);
+  EXPECT_EQ(dependencies_.usage->finished_bytes, 0U);
 }
 
 TEST_F(Http2FloodTest, UnreadResponseEndsOnceItDelaysACallOfItsConnection) {
@@ -332,7 +332,7 @@ TEST_F(Http2FloodTest, AbandonedStreamsAreBounded) {
     client_.Open(kUnary);
   }
   Pump();
-  EXPECT_EQ(dependencies_.streams, 1000u);
+  EXPECT_EQ(dependencies_.usage->streams, 1000u);
   // Other connections can still open a few streams.
   Http2Connection other(8, "", &dependencies_);
   Http2Client other_client;
@@ -345,7 +345,7 @@ TEST_F(Http2FloodTest, AbandonedStreamsAreBounded) {
   // The abandoned streams time out.
   connection_->Tick(now_ + Seconds(61));
   Pump();
-  EXPECT_EQ(dependencies_.streams, 0u);
+  EXPECT_EQ(dependencies_.usage->streams, 0u);
 }
 
 TEST_F(Http2FloodTest, StalledRequestsCountOnlyReceivedBytes) {
@@ -356,7 +356,7 @@ TEST_F(Http2FloodTest, StalledRequestsCountOnlyReceivedBytes) {
     ASSERT_TRUE(Pump());
     EXPECT_EQ(StatusOf(stream), "");
   }
-  EXPECT_EQ(dependencies_.receiving_bytes, 1000u);
+  EXPECT_EQ(dependencies_.usage->receiving_bytes, 1000u);
 }
 
 TEST_F(Http2FloodTest, CompressedRequestsCountAtTheirDecompressedSize) {

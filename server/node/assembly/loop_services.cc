@@ -1,0 +1,64 @@
+#include "server/node/assembly/loop_services.h"
+
+#include <utility>
+
+#include "server/node/etcd/scans.h"
+#include "server/node/etcd/services.h"
+#include "server/node/native/cluster_service.h"
+#include "server/node/native/inspect_service.h"
+#include "server/node/native/kv_service.h"
+
+namespace lockstep::server {
+
+LoopServices::LoopServices(const ServiceContext* context, SharedServices* shared,
+                           const etcd::RunOnPort& run)
+    : context_(*context),
+      shared_(*shared),
+      run_(run),
+      batcher_(context->dispatcher),
+      leases_(context, &batcher_, run),
+      watches_(context, run),
+      calls_(context, run),
+      snapshots_(context, &shared->running_snapshots, run),
+      guard_(context, &shared->authenticator) {}
+
+rpc::Methods LoopServices::EtcdMethods() {
+  rpc::Methods methods = MethodsOf(
+      {etcd::KvRpcs(&calls_), etcd::ScanRpcs(&calls_), etcd::ConcurrencyRpcs(&calls_),
+       etcd::MaintenanceRpcs(), etcd::MemberRpcs(&shared_.member_changes, /*for_peers=*/false),
+       etcd::AuthRpcs(&shared_.passwords), leases_.Rpcs(), watches_.Rpcs(), snapshots_.Rpcs()},
+      &context_, &batcher_);
+  for (auto& [path, method] : methods) {
+    if (ApiOf(path) == Api::kEtcd) {
+      method.message_bytes_max =
+          context_.settings->core.limits.request_bytes_max + kRequestOverheadBytes;
+    }
+  }
+  guard_.GuardClientPort(&methods, run_, /*checks_leader=*/true);
+  return methods;
+}
+
+rpc::Methods LoopServices::NativeMethods(RpcTable extra) {
+  rpc::Methods methods =
+      MethodsOf({ClusterRpcs(&shared_.backups), NativeKvRpcs(), InspectRpcs(), std::move(extra)},
+                &context_, &batcher_);
+  health_.AddTo(&methods);
+  guard_.GuardClientPort(&methods, run_);
+  return methods;
+}
+
+std::function<void(std::string_view, std::unique_ptr<rpc::Call>)> LoopServices::CredentialCheck() {
+  // Empty methods, guarded like these two, which need a user and nothing else.
+  static constexpr char kNative[] = "/lockstep.v1.Cluster/Status";
+  static constexpr char kEtcd[] = "/etcdserverpb.Maintenance/Status";
+  rpc::Method empty = rpc::Unary<rpc::Call>(&rpc::Call::Return);
+  empty.access = Access::kUser;
+  rpc::Methods methods = {{kNative, empty}, {kEtcd, empty}};
+  methods[kNative].flags = rpc::kDiagnostic;
+  guard_.GuardClientPort(&methods, run_);
+  return [methods = std::move(methods)](std::string_view path, std::unique_ptr<rpc::Call> call) {
+    methods.at(ApiOf(path) == Api::kNative ? kNative : kEtcd).serve(std::move(call));
+  };
+}
+
+}  // namespace lockstep::server

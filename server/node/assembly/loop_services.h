@@ -1,0 +1,76 @@
+// The services of one event loop of the client port. They hold the state of that loop's calls, which therefore needs no
+// locks.
+
+#ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_LOOP_SERVICES_H_
+#define LOCKSTEP_SERVER_NODE_ASSEMBLY_LOOP_SERVICES_H_
+
+#include <atomic>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string_view>
+
+#include "server/node/assembly/access_guard.h"
+#include "server/node/auth/authenticator.h"
+#include "server/node/auth/password_queue.h"
+#include "server/node/backup/backup_scheduler.h"
+#include "server/node/etcd/call.h"
+#include "server/node/etcd/lease_service.h"
+#include "server/node/etcd/member_service.h"
+#include "server/node/etcd/multi_step_call.h"
+#include "server/node/etcd/snapshot_service.h"
+#include "server/node/etcd/watch_service.h"
+#include "server/node/rpc/call.h"
+#include "server/node/rpc/health.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+inline constexpr char kKvServiceName[] = "lockstep.v1.Kv";
+
+// What all loops use. Each part is thread-safe.
+struct SharedServices {
+  explicit SharedServices(const ServiceContext* context)
+      : backups(context), member_changes(context), passwords(context), authenticator(context) {}
+
+  BackupScheduler backups;
+  etcd::MemberChanges member_changes;
+  PasswordQueue passwords;
+  Authenticator authenticator;
+  std::atomic<std::size_t> running_snapshots = 0;
+};
+
+// The methods run on the loop's thread, and must not be called after this is destroyed.
+class LoopServices {
+ public:
+  // `run` queues a task for the loop's thread. `context` and `shared` must outlive this.
+  LoopServices(const ServiceContext* context, SharedServices* shared, const etcd::RunOnPort& run);
+
+  rpc::Methods EtcdMethods();
+  rpc::Methods NativeMethods(RpcTable extra = {});  // lockstep.v1, with the owner's `extra`
+  // Submits the buffered requests. The loop calls this after each batch of calls.
+  void FlushRequests() { batcher_.Flush(); }
+
+  // Returns a function for the loop's thread that only authenticates a call. The call ends with OK, or with the error of
+  // the API that `path` belongs to.
+  std::function<void(std::string_view path, std::unique_ptr<rpc::Call>)> CredentialCheck();
+
+ private:
+  friend class Services;
+
+  const ServiceContext& context_;
+  SharedServices& shared_;
+  const etcd::RunOnPort run_;
+
+  rpc::Health health_{{{"", true}, {kKvServiceName, false}}};
+  Batcher batcher_;
+  etcd::LeaseService leases_;
+  etcd::WatchService watches_;
+  etcd::MultiStepCalls calls_;
+  etcd::SnapshotService snapshots_;
+  AccessGuard guard_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_ASSEMBLY_LOOP_SERVICES_H_
