@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <deque>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -111,64 +111,76 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   // Only a transport without flow control can reach this limit.
   static constexpr std::size_t kWaitingMax = 100'000;
 
+  // The replica's thread only stores the reply. The port's thread does the rest, even if the stream has closed.
   struct Renewal {
+    ~Renewal() {
+      if (trace) {
+        trace->Discard();  // it is finished, unless the node has stopped
+      }
+    }
+
     std::int64_t id = 0;
     Instant deadline;
+    std::optional<RequestTrace> trace;
     std::optional<ReplyResult> reply;
+    bool is_done = false;  // until then, the dispatcher may use `trace` and `reply`
   };
 
   void RenewWaiting() {
     const ServiceContext& node = service_.node_;
     while (!has_ended_ && !waiting_.empty() &&
            in_flight_.size() < node.thresholds.renewals_in_flight) {
-      in_flight_.push_back(
-          {waiting_.front(), node.Now() + node.thresholds.request_timeout, std::nullopt});
+      const std::shared_ptr<Renewal>& renewal =
+          in_flight_.emplace_back(std::make_shared<Renewal>());
+      const Instant now = node.Now();
+      renewal->id = waiting_.front();
+      renewal->deadline = now + node.thresholds.request_timeout;
       waiting_.pop_front();
-      Renew(first_ + in_flight_.size() - 1);
+      Renew(renewal, now);
     }
   }
 
-  void Renew(std::uint64_t sequence) {
-    const Renewal& renewal = in_flight_.at(sequence - first_);
-    const auto trace =
-        std::make_shared<RequestTrace>(&service_.node_, peer_, service_.node_.Now(), 0);
-    trace->kind = RequestKind::kLease;
-    const auto on_reply = [service = &service_, stream = id_, sequence, trace](ReplyResult reply,
-                                                                               const MemoryHold&) {
-      service->run_([service, stream, sequence, reply = std::move(reply)] {
+  void Renew(const std::shared_ptr<Renewal>& renewal, Instant now) {
+    RequestTrace& trace = renewal->trace.emplace(&service_.node_, peer_, now, 0);
+    trace.kind = RequestKind::kLease;
+    auto on_reply = [service = &service_, stream = id_, renewal = renewal](
+                        ReplyResult&& reply, const MemoryHold&) mutable {
+      renewal->reply = std::move(reply);
+      service->run_([service, stream, replied = std::move(renewal)] {
+        replied->trace->Finish(service->node_.Now());
         if (KeepAlive* const open = service->streams_.Find(stream)) {
-          open->OnReply(sequence, reply);
+          open->OnReply(replied);
         }
       });
     };
-    service_.batcher_.Submit({.body = kv::RenewLease{LeaseIdOf(renewal.id)},
-                              .deadline = renewal.deadline,
-                              .done = on_reply,
+    service_.batcher_.Submit({.body = kv::RenewLease{LeaseIdOf(renewal->id)},
+                              .deadline = renewal->deadline,
+                              .done = std::move(on_reply),
                               .forwards = true,
                               .waits_for_leader = true,
                               .credentials = client_.credentials(),
-                              .client = ClientIdOf(client_.peer()),
+                              .client = client_id_,
                               .is_paced = true,
-                              .trace = trace.get()});
+                              .trace = &trace,
+                              .arrived = now});
   }
 
-  void OnReply(std::uint64_t sequence, const ReplyResult& reply) {
-    Renewal& renewal = in_flight_.at(sequence - first_);
+  void OnReply(const std::shared_ptr<Renewal>& renewal) {
     // Retry if the entry was lost in a leader change, or a snapshot hid its outcome.
-    if (const auto* refusal = std::get_if<Refusal>(&reply);
+    if (const auto* refusal = std::get_if<Refusal>(&*renewal->reply);
         refusal != nullptr &&
         (refusal->kind == RefusalKind::kDropped || refusal->kind == RefusalKind::kUnknown) &&
-        !has_ended_ && service_.node_.Now() < renewal.deadline) {
-      Renew(sequence);
+        !has_ended_ && service_.node_.Now() < renewal->deadline) {
+      Renew(renewal, service_.node_.Now());
       return;
     }
-    renewal.reply = reply;
+    renewal->is_done = true;
     SendReadyResponses();
   }
 
   void SendReadyResponses() {
-    for (; !has_ended_ && !in_flight_.empty() && in_flight_.front().reply; ++first_) {
-      SendResponse(in_flight_.front());
+    while (!has_ended_ && !in_flight_.empty() && in_flight_.front()->is_done) {
+      SendResponse(*in_flight_.front());
       in_flight_.pop_front();
     }
     RenewWaiting();
@@ -205,9 +217,10 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   rpc::Client& client_;
   const std::shared_ptr<const std::string> peer_ = std::make_shared<std::string>(client_.peer());
   const std::uint64_t id_;
-  std::deque<std::int64_t> waiting_;  // lease IDs not yet submitted
-  std::deque<Renewal> in_flight_;
-  std::uint64_t first_ = 0;  // the sequence number of in_flight_.front()
+  const std::uint64_t client_id_ = ClientIdOf(*peer_);
+  // Many streams carry a single renewal, and even an empty std::deque allocates.
+  std::list<std::int64_t> waiting_;  // lease IDs not yet submitted
+  std::list<std::shared_ptr<Renewal>> in_flight_;
   bool is_half_closed_ = false;
   bool has_ended_ = false;
 };

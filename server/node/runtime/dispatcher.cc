@@ -203,7 +203,7 @@ AdmissionCounts Dispatcher::admission() const {
 
 // ---- On the core thread
 
-std::optional<Request> Dispatcher::Accept(ClientRequest request, const Replica& replica) {
+std::optional<Request> Dispatcher::Accept(ClientRequest&& request, const Replica& replica) {
   scheduler_->SetMembers(replica.node().membership().membership.members.size());
   if (request.trace != nullptr && !request.credentials.name.empty()) {
     request.trace->user =
@@ -332,7 +332,7 @@ void Dispatcher::SamplePhases(const Replica& replica, Instant now) {
   scheduler_->SamplePhases(replica, now);
 }
 
-void Dispatcher::Respond(Reply reply, Instant now) {
+void Dispatcher::Respond(Reply&& reply, Instant now) {
   ReplyResult result =
       std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
   const std::size_t bytes = PayloadBytes(result);
@@ -372,22 +372,24 @@ std::vector<RequestId> Dispatcher::TakeConsumedReads() {
 
 // Each sink gets its responses in order, in one batch.
 void Dispatcher::Notify(std::vector<WatchResponse> responses) {
-  const auto sink_of = [this](const WatchResponse& response) {
-    const auto found = watch_sinks_.find(response.stream);
-    return found == watch_sinks_.end() ? nullptr : found->second;
-  };
-  while (!responses.empty()) {
-    WatchSink* const sink = sink_of(responses.front());
-    const auto rest =
-        std::stable_partition(responses.begin(), responses.end(),
-                              [&](const auto& each) { return sink_of(each) == sink; });
-    std::vector<WatchResponse> others(std::make_move_iterator(rest),
-                                      std::make_move_iterator(responses.end()));
-    responses.erase(rest, responses.end());
-    if (sink != nullptr) {
-      sink->Deliver(std::move(responses));
+  using Batch = std::pair<WatchSink*, std::vector<WatchResponse>>;
+  std::vector<Batch> batches;  // at most two for each loop of the client port
+  for (WatchResponse& response : responses) {
+    const auto sink = watch_sinks_.find(response.stream);
+    if (sink == watch_sinks_.end()) {
+      continue;
     }
-    responses = std::move(others);
+    auto batch = std::ranges::find(batches, sink->second, &Batch::first);
+    if (batch == batches.end()) {
+      batch = batches.insert(batch, {sink->second, {}});
+      batch->second.reserve(responses.size() / batches.size());
+    }
+    batch->second.push_back(std::move(response));
+  }
+  for (auto& [sink, batch] : batches) {
+    if (sink != nullptr) {
+      sink->Deliver(std::move(batch));
+    }
   }
 }
 

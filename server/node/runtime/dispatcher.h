@@ -49,7 +49,7 @@ using ReplyResult = std::variant<kv::CommandResult, ReadResult, Refusal, Members
                                  LeadershipTransferred, Unserved>;
 // Receives a reply on the core thread, or on the caller's if the request is not admitted. It must leave slow work, such
 // as encoding, to another thread. The reply counts against the response budget until the Hold is destroyed.
-using ReplyCallback = std::function<void(ReplyResult, MemoryHold)>;
+using ReplyCallback = std::function<void(ReplyResult&&, MemoryHold&&)>;
 // Receives the replica's status, or null if the core thread has stopped.
 using StatusCallback = std::function<void(const Status*)>;
 
@@ -258,7 +258,7 @@ class Dispatcher {
   // ---- On the core thread
 
   // Returns the request to submit to the replica, or nullopt if it must wait for capacity.
-  std::optional<Request> Accept(ClientRequest request, const Replica& replica);
+  std::optional<Request> Accept(ClientRequest&& request, const Replica& replica);
   // Returns up to `max` waiting requests to submit now, and fails the expired ones. Call it after responses, and poll
   // it while requests wait: a client that reads a response does not wake the core thread.
   std::vector<Request> TakeWaiting(Instant now, std::size_t max);
@@ -288,7 +288,7 @@ class Dispatcher {
 
   // Updates the traces of the requests in flight. Call it before new inputs, which end the current phases.
   void SamplePhases(const Replica& replica, Instant now);
-  void Respond(Reply reply, Instant now);
+  void Respond(Reply&& reply, Instant now);
   // Returns the large reads that clients have consumed, for Replica::ResponseTaken(). Poll while the replica waits.
   std::vector<RequestId> TakeConsumedReads();
   // Returns the number of large reads that TakeConsumedReads() has yet to return.

@@ -34,7 +34,10 @@ void RequestScheduler::SetMembers(std::size_t members) {
 
 RequestScheduler::Lane& RequestScheduler::LaneOf(const ClientRequest& request) {
   const std::uint64_t key = request.client ^ (std::holds_alternative<Read>(request.body) ? 1 : 0);
-  Lane& lane = lanes_.try_emplace(key, &responses_).first->second;
+  if (last_lane_ == nullptr || last_lane_->first != key) {
+    last_lane_ = &*lanes_.try_emplace(key, &responses_).first;
+  }
+  Lane& lane = last_lane_->second;
   lane.was_used = true;
   return lane;
 }
@@ -44,6 +47,7 @@ void RequestScheduler::RemoveIdleLanes(Instant now) {
     return;
   }
   next_cleanup_ = now + Seconds(2);
+  last_lane_ = nullptr;
   for (auto each = lanes_.begin(); each != lanes_.end();) {
     Lane& lane = each->second;
     const bool is_idle = !std::exchange(lane.was_used, false) && lane.waiting.empty() &&
@@ -260,7 +264,10 @@ void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
 
 RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t bytes,
                                                     Instant now) {
-  auto node = in_flight_.extract(id);
+  // Most replies come in the order of their requests.
+  auto node = has_in_flight() && in_flight_.begin()->first == id
+                  ? in_flight_.extract(in_flight_.begin())
+                  : in_flight_.extract(id);
   CORE_ASSERT(!node.empty());  // each started request gets exactly one reply
   InFlight& request = node.mapped();
   if (now >= request.arrived + SampleInterval()) {  // the trace is in another thread's cache

@@ -14,6 +14,7 @@
 #include <list>
 #include <map>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -131,6 +132,7 @@ class RequestScheduler {
   std::uint64_t log_bytes_max_ = limits_.uncommitted_bytes_max;
 
   std::map<std::uint64_t, Lane> lanes_;
+  std::pair<const std::uint64_t, Lane>* last_lane_ = nullptr;  // saves a lookup
   Instant next_cleanup_;
   std::deque<Lane*> turns_;                    // the lanes with waiting requests
   Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one

@@ -149,7 +149,7 @@ void ReturnCall(CallPtr& call, Responder responder) {
 
 ReplyCallback ReturnWithReply(CallPtr& call, Responder responder) {
   call->responder = std::move(responder);
-  return [waiting = call.release()](ReplyResult reply, MemoryHold hold) {
+  return [waiting = call.release()](ReplyResult&& reply, MemoryHold&& hold) {
     waiting->reply = std::move(reply);
     waiting->hold = std::move(hold);
     rpc::Call::Return(CallPtr(waiting));
