@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "core/base/message_scratch.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/rpc/call.h"
@@ -32,15 +33,16 @@ bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* reque
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
 
 // Returns a handler that checks the request's size, parses it, and calls `handle` with it and `arguments`.
+// The request is in an arena, so a `handle` that takes it by value copies it.
 template <class Request, class... Arguments>
 UnaryHandler Unary(absl::Status (*handle)(CallPtr&, Request, Arguments...),
                    Arguments... arguments) {
   return [=](CallPtr& call) {
     const std::string bytes = std::exchange(call->request, {});
     LOCKSTEP_RETURN_IF_ERROR(CheckSize(bytes.size(), call->node));
-    std::remove_cvref_t<Request> request;
-    return ParseRequest(bytes, &request) ? handle(call, std::move(request), arguments...)
-                                         : MalformedRequest();
+    MessageScratch<std::remove_cvref_t<Request>> request;
+    return ParseRequest(bytes, &*request) ? handle(call, std::move(*request), arguments...)
+                                          : MalformedRequest();
   };
 }
 
@@ -55,7 +57,8 @@ auto RespondWith(Encoder encode) {
     if (call.FailIfError()) {
       return;
     }
-    Response response;
+    MessageScratch<Response> message;
+    Response& response = *message;
     FillHeader(call.node, RevisionOf(*call.reply), response.mutable_header());
     if constexpr (std::is_void_v<std::invoke_result_t<Encoder, UnaryCall&, Response*>>) {
       encode(call, &response);

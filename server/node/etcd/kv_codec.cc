@@ -319,7 +319,7 @@ static_assert(static_cast<int>(kv::SortTarget::kCreateRevision) == pb::RangeRequ
 static_assert(static_cast<int>(kv::SortTarget::kModRevision) == pb::RangeRequest::MOD);
 static_assert(static_cast<int>(kv::SortTarget::kValue) == pb::RangeRequest::VALUE);
 
-absl::StatusOr<kv::Put> Decode(pb::PutRequest request) {
+absl::StatusOr<kv::Put> Decode(pb::PutRequest&& request) {
   if (request.key().empty()) {
     return NoKey();
   }
@@ -345,14 +345,15 @@ absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request) {
                          .without_previous = !request.prev_kv()};
 }
 
-absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max) {
+absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest&& request, int operations_max) {
   absl::StatusOr<kv::Transaction> transaction = DecodeTxn(&request, operations_max);
   if (transaction.ok()) {
-    WriteSet then;
-    WriteSet otherwise;
-    if (HasDuplicates(transaction->then, &then) ||
-        HasDuplicates(transaction->otherwise, &otherwise)) {
-      return Invalid("duplicate key given in txn request");
+    for (const auto* const branch : {&transaction->then, &transaction->otherwise}) {
+      const bool is_simple =
+          branch->size() == 1 && !std::holds_alternative<kv::Nested>(branch->front());
+      if (WriteSet written; !is_simple && HasDuplicates(*branch, &written)) {
+        return Invalid("duplicate key given in txn request");
+      }
     }
   }
   return transaction;

@@ -19,10 +19,10 @@ namespace pb = etcdserverpb;
 
 // These return etcd's error for an invalid request.
 absl::StatusOr<kv::Range> Decode(const pb::RangeRequest& request);
-absl::StatusOr<kv::Put> Decode(pb::PutRequest request);
+absl::StatusOr<kv::Put> Decode(pb::PutRequest&& request);
 absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request);
 // `operations_max` limits the longest of compare, success and failure. Nested transactions get the remainder.
-absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max);
+absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest&& request, int operations_max);
 
 void Encode(const kv::KeyValue& key_value, mvccpb::KeyValue* out);
 void Encode(const kv::RangeResult& result, pb::RangeResponse* out);

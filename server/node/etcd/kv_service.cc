@@ -110,7 +110,7 @@ bool HasNested(const kv::Transaction& transaction) {
 }
 
 // A read-only transaction without nesting bypasses the log.
-absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest request, const Limits& limits) {
+absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest&& request, const Limits& limits) {
   // A transaction of comparisons alone has not asked for a stale result.
   const bool is_serializable = request.success_size() + request.failure_size() > 0 &&
                                IsSerializable(request.success()) &&

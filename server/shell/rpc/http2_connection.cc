@@ -19,7 +19,8 @@ namespace {
 constexpr std::uint32_t kStreamsMax = 100'000;
 constexpr std::size_t kHeaderBytesMax = 64 << 10;
 constexpr std::size_t kHeaderOverhead = 32;  // RFC 9113, 6.5.2
-constexpr std::size_t kPathMax = 256;        // for plain HTTP
+constexpr std::size_t kUsualHeaders = 6;
+constexpr std::size_t kPathMax = 256;  // for plain HTTP
 
 // Limits the calls in flight per connection, so that one busy client does not starve the others.
 constexpr std::size_t kServedMax = 2048;
@@ -83,6 +84,7 @@ Http2Connection::~Http2Connection() {
   for (auto& [id, stream] : streams_) {
     ReleaseReceived(*stream, stream->receiving);
   }
+  last_found_ = nullptr;
   streams_.clear();
   usage_.busy_connections -= serving_ > 0 ? 1 : 0;
   usage_.serving_bytes -= serving_bytes_;
@@ -185,8 +187,11 @@ void Http2Connection::Drain() {
 }
 
 Http2Connection::Stream* Http2Connection::Find(std::int32_t id) {
-  const auto found = streams_.find(id);
-  return found == streams_.end() ? nullptr : found->second.get();
+  if (last_found_ == nullptr || last_found_->id != id) {
+    const auto found = streams_.find(id);
+    last_found_ = found == streams_.end() ? nullptr : found->second.get();
+  }
+  return last_found_;
 }
 
 // Receiving requests.
@@ -198,6 +203,7 @@ bool Http2Connection::BeginStream(std::int32_t id) {
   }
   current_ = streams_.emplace(id, std::make_unique<Stream>(this, id)).first->second.get();
   current_->last_progress = now_;
+  last_found_ = current_;
   abuse_score_ = std::max(0, abuse_score_ - kControlFramesPerCall);
   return true;
 }
@@ -218,10 +224,13 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
     if (stream.method != nullptr || !stream.path.empty()) {
       return;  // the first one counts
     }
-    const auto found = dependencies_.methods.find(value);
-    if (found != dependencies_.methods.end()) {
-      stream.method = &found->second;
-      stream.method_path = found->first;
+    if (last_method_ == nullptr || last_method_->first != value) {
+      const auto found = dependencies_.methods.find(value);
+      last_method_ = found == dependencies_.methods.end() ? nullptr : &*found;
+    }
+    if (last_method_ != nullptr) {
+      stream.method = &last_method_->second;
+      stream.method_path = last_method_->first;
     } else if (value.size() <= kPathMax) {
       stream.path = std::string(value);
       if (std::string path = stream.path.substr(0, stream.path.find('?'));
@@ -244,6 +253,7 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
     stream.encoding = value == "gzip" || value == "deflate" ? Stream::Encoding::kKnown
                                                             : Stream::Encoding::kUnknown;
   } else if (stream.is_exchange()) {
+    stream.headers.reserve(kUsualHeaders);
     stream.headers.emplace_back(name, value);
   } else if (name == "origin") {
     stream.origin = value;
@@ -621,6 +631,7 @@ void Http2Connection::EndStream(std::int32_t id) {
   if (current_ == found->second.get()) {
     current_ = nullptr;
   }
+  last_found_ = nullptr;
   streams_.erase(found);
 }
 

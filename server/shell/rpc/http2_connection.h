@@ -244,8 +244,10 @@ class Http2Connection {
   bool limits_streams_ = false;       // to kAnonymousStreamsMax
   std::int32_t checking_stream_ = 0;  // 0 unless a credential check is in flight
   absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
-  Stream* current_ = nullptr;         // the stream whose headers are being received
-  std::deque<std::int32_t> waiting_;  // complete requests that cannot be served yet
+  Stream* last_found_ = nullptr;                      // saves a lookup
+  const Methods::value_type* last_method_ = nullptr;  // likewise
+  Stream* current_ = nullptr;                         // the stream whose headers are being received
+  std::deque<std::int32_t> waiting_;                  // complete requests that cannot be served yet
   std::deque<std::int32_t> waiting_pages_;
   std::int32_t page_stream_ = 0;                    // the stream whose page is being rendered
   std::deque<std::int32_t> unblocked_;              // exchanges for ServeWaiting() to resume
