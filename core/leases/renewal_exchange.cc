@@ -46,6 +46,11 @@ void RenewalExchange::Receive(const raft::Message& message, const raft::Node& no
   if (chunk != nullptr && phase_ == Phase::kCollecting) {
     Collect(peer->second, *chunk);
   } else if (request != nullptr && phase_ == Phase::kReplicating) {
+    // Only a quorum need be quick. If one of those fails, another member takes its place after this pause.
+    const bool was_needed =
+        request->current_at > ConfirmedUntil(node) || request->current_at != request->after;
+    peer->second.rests_until =
+        was_needed ? Instant() : node.now() + node.config().heartbeat_interval / 10;
     Acknowledged(peer->second, *request);
   }
 }
@@ -147,6 +152,10 @@ std::vector<raft::Message> RenewalExchange::TakeMessages(const raft::Node& node)
     const bool is_retry = peer.awaited != 0;
     if ((!is_retry && !NeedsExchange(peer)) || !MayRespond(node, id) ||
         raft::SupportsClusterVersion(node, id) != true) {
+      continue;
+    }
+    if (!is_retry && node.now() < peer.rests_until) {
+      next_retry_ = std::min(next_retry_, peer.rests_until);
       continue;
     }
     if (!is_retry || node.now() >= peer.retry_at) {

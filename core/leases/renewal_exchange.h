@@ -63,6 +63,7 @@ class RenewalExchange {
     std::uint64_t process = 0;  // 0 until the peer has responded
     ClusterTime current_at;
     bool wants_chunk = false;
+    Instant rests_until;  // its last acknowledgement came after a quorum's
   };
 
   void Follow(const raft::Message& message, const raft::Node& node);

@@ -67,6 +67,26 @@ TEST_F(KeepAliveTest, RenewalsCostOneEntryInHalfAWindow) {
   EXPECT_LE(TimeUntilExpiry(leader_), Milliseconds(7200));
 }
 
+TEST_F(KeepAliveTest, OnlyAQuorumGetsEachRenewalAtOnce) {
+  Grant(10);
+  replicas_.Run(Seconds(1));
+  int chunks = 0;
+  replicas_.Drop([&chunks](const raft::Message& message) {
+    chunks += std::holds_alternative<raft::Renewals>(message.body) ? 1 : 0;
+    return false;
+  });
+  for (int round = 0; round < 100; ++round) {
+    ASSERT_TRUE(Renew(leader_));
+  }
+  EXPECT_EQ(chunks, 101);
+  for (const std::uint64_t lost : {follower_, third_}) {
+    replicas_.Isolate(lost);
+    const RequestId renewal = Send(leader_, kv::RenewLease{kLease});
+    replicas_.Run(Milliseconds(lost == follower_ ? 20 : 220));  // the other must first get a retry
+    EXPECT_TRUE(IsRenewed(renewal));
+  }
+}
+
 TEST_F(KeepAliveTest, AnIdleLeaderWritesOnceInAWindow) {
   Grant(3600);
   const std::uint64_t before = Entries();
