@@ -122,6 +122,7 @@ TEST_F(SalvageTest, CorruptObsoleteValuesLoseNoKey) {
   // The session's reply needs the previous value.
   Append(log_.Next(kv::Transact{{opened.value}, 1, 0, kv::PutTransaction("overwritten", "new")}));
   log_.Pass(Seconds(2));
+  Append(log_.Next(kv::ExpireLeases{{{5}}}));
   Transact(kv::DeleteTransaction("deleted later"));
   for (const std::string& value : old) FlipBitOf(value);
   EXPECT_EQ(Recover().value(), Losses());

@@ -348,7 +348,9 @@ class Focus {
     Load({Action::kHeldLease}, 40, 3, 20);
     Repeat(kIsolate, 4, 3);
     Repeat(kCrash, 5, 1);
-    Repeat(kCrashAll, static_cast<int>(random_.Below(2)), 1);
+    if (random_.Chance(1, 2)) {
+      plan_.Add(kCrashAll, Time(3, 24), 1, timeout_);
+    }
     Repeat(kDemote, static_cast<int>(random_.Below(3)), 1);
     Repeat(kPromote, 2, 1);
     for (int i = 0; i < 2; ++i) {
@@ -370,8 +372,10 @@ class Focus {
     settings_.fault_phase_us = 16 * period_us;
     Load({Action::kHeldLease}, 6, 3, 6);
     for (std::int64_t at_us = period_us; at_us < settings_.fault_phase_us; at_us += period_us) {
-      plan_.Add(kind, at_us, kind == kTransfer || kind == kCrashAll ? AnyNode() : kCurrentLeader,
-                2 * timeout_);
+      const std::uint64_t node = kind == kTransfer   ? AnyNode()
+                                 : kind == kCrashAll ? 1
+                                                     : kCurrentLeader;
+      plan_.Add(kind, at_us, node, 2 * timeout_);
     }
   }
 
