@@ -394,8 +394,9 @@ void Http2Connection::BeginLargeRequest(Stream& stream) {
   large_requests_.emplace(stream.id, &stream);
   large_request_bytes_ += stream.prefix.length;
   // Interleaved requests complete late, so they may take only a part of the memory that is left.
-  const std::size_t left = dependencies_.receiving_bytes_max -
-                           std::min(dependencies_.receiving_bytes_max, usage_.receiving_bytes.load());
+  const std::size_t left =
+      dependencies_.receiving_bytes_max -
+      std::min(dependencies_.receiving_bytes_max, usage_.receiving_bytes.load());
   if (large_requests_.size() > 1 && large_request_bytes_ > left / kLargeRequestShare &&
       !std::exchange(has_narrow_windows_, true)) {
     SetStreamWindow(kNarrowWindow);

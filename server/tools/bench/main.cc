@@ -142,7 +142,8 @@ std::vector<Address> AddressesOf(const Cluster& cluster, std::size_t leader, Tar
   std::vector<Address> addresses = cluster.endpoints();
   // Connections may not divide evenly, so both stores start at the same role.
   const std::size_t first = target == Target::kFollower ? (leader + 1) % cluster.size() : leader;
-  std::ranges::rotate(addresses, addresses.begin() + static_cast<std::ptrdiff_t>(first));
+  std::rotate(addresses.begin(), addresses.begin() + static_cast<std::ptrdiff_t>(first),
+              addresses.end());
   addresses.resize(target == Target::kAll ? addresses.size() : 1);
   return addresses;
 }
