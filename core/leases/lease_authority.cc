@@ -241,9 +241,6 @@ Instant LeaseAuthority::NextDeadline(const raft::Node& node, const kv::Machine& 
   if (!leading_) {
     return Instant::Never();
   }
-  if (node.role() != raft::Role::kLeader) {
-    return node.now();
-  }
   return std::min(exchange_.next_retry(),
                   MayDecide(node, machine) ? NextProposal(node, machine) : Instant::Never());
 }

@@ -70,6 +70,8 @@ void Replica::Impl::ProceedWithLeases() {
       continue;
     } else if (call.reply) {
       FinishLeaseCall(std::move(*call.request), *call.reply);
+    } else if (call.is_query && !call.request->waits_for_leader) {
+      requests_.Respond(call.request->id, NotLeaderRefusal(node_.leader()));
     } else {
       RouteRequest(std::move(*call.request), node_.now(), /*is_confirmed=*/true);
       forwarding_.SendAndExpire(node_, requests_);

@@ -74,6 +74,7 @@ Effects Replica::Impl::TakeEffects() {
   raft::NodeEffects from_node = node_.TakeEffects();
   if (node_.role() != raft::Role::kLeader) {
     ReleaseForwards();  // a leader that is removed steps down in that call
+    ProceedWithLeases();
   }
   reads_.HandleReadIndexes(from_node, node_.leader(), requests_);
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);

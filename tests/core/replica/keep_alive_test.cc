@@ -104,6 +104,17 @@ TEST_F(KeepAliveTest, ADeposedLeaderRenewsNothing) {
   EXPECT_EQ(replicas_.RefusalOf(missing), RefusalKind::kUnknown);
 }
 
+TEST_F(KeepAliveTest, AReadOfALeaseEndsWhenItsLeaderStepsDown) {
+  Grant(10);
+  replicas_.Drop([](const raft::Message& message) {
+    return std::holds_alternative<raft::Renewals>(message.body);
+  });
+  const RequestId read = replicas_.Submit(leader_, Read{.keys = {}, .lease = kLease}, Seconds(7));
+  replicas_.Submit(leader_, TransferLeadership{{follower_}});
+  replicas_.Run(Milliseconds(100));
+  EXPECT_EQ(replicas_.RefusalOf(read), RefusalKind::kNotLeader);
+}
+
 TEST_F(KeepAliveTest, AnElectionNeitherResetsNorShortensATtl) {
   Grant(20);
   replicas_.Run(Seconds(10));
