@@ -90,6 +90,9 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
     timed_out.insert(in_flight_.extract(in_flight_.begin()));
   }
   RetryOrFail(std::move(timed_out), "the leader has not responded", node, requests);
+  if (node.now() >= next_query_retry_ && leader != unreachable_leader_) {
+    RepeatQueries(node);
+  }
   if (has_changed || node.now() >= deferred_until_) {
     unsent_.insert(unsent_.begin(), std::make_move_iterator(deferred_.begin()),
                    std::make_move_iterator(deferred_.end()));
@@ -110,6 +113,22 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
   if (!unsent_.empty() && leader != NodeId() && leader != node.config().id &&
       leader != unreachable_leader_) {
     Send(std::exchange(unsent_, {}), node, requests);
+  }
+}
+
+// They keep their numbers, so that a slow response still counts.
+void Forwarding::RepeatQueries(const raft::Node& node) {
+  const Duration timeout = node.config().retransmit_timeout;
+  next_query_retry_ = Instant::Never();
+  for (const auto& [number, command] : in_flight_) {
+    if (!command.query) {
+      continue;
+    }
+    next_query_retry_ = node.now() + timeout;
+    if (node.now() >= command.sent + timeout) {
+      messages_.push_back(
+          node.MakeMessage(sent_to_, sent_term_, raft::Forward{number, {}, command.query}));
+    }
   }
 }
 
@@ -145,6 +164,10 @@ void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
       messages_.push_back(node.MakeMessage(sent_to_, sent_term_,
                                            raft::Forward{number_, command.command, command.query}));
       command.sent = node.now();
+      if (command.query) {
+        next_query_retry_ =
+            std::min(next_query_retry_, node.now() + node.config().retransmit_timeout);
+      }
       in_flight_.emplace(number_, std::move(command));
     }
   }
@@ -226,7 +249,7 @@ bool Forwarding::RecordIfNew(NodeId from, const raft::Forward& command, Term ter
   if (const auto next = seen_.upper_bound(key); next != seen_.begin()) {
     const auto& [first, run] = *std::prev(next);
     if (first.first == from && command.number <= run.last) {
-      return false;
+      return command.query.has_value();  // its response may be lost
     }
     key = first.first == from && command.number == run.last + 1 ? first : key;
   }

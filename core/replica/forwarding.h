@@ -85,8 +85,8 @@ class Forwarding {
 
   // ---- At the leader
 
-  // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is not a
-  // duplicate.
+  // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is a query or
+  // not a duplicate.
   bool RecordIfNew(NodeId from, const raft::Forward& command, Term term);
   void Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
@@ -113,6 +113,7 @@ class Forwarding {
   using CommandsByNumber = std::map<std::uint64_t, Command>;  // by command number
 
   void UpdateSeenTerm(const raft::Node& node);
+  void RepeatQueries(const raft::Node& node);
   void RefuseImpatientQueries(Requests& requests);
   void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
   // Queues the command for a retry after a delay, or with the next leader.
@@ -130,6 +131,7 @@ class Forwarding {
   NodeId sent_to_;
   Term sent_term_;
   NodeId unreachable_leader_;
+  Instant next_query_retry_ = Instant::Never();
   bool has_impatient_query_ = false;  // one without Request::waits_for_leader may be pending
 
   // The commands received in seen_term_, for deduplication: runs of consecutive numbers, by sender and first number.

@@ -182,6 +182,56 @@ class PromiseChecker : public Checker {
   std::size_t checked_ = 0;  // a position in Reference::expiries()
 };
 
+// An election postpones all expiries, which mostly hides a keep-alive that only a deposed leader knew of. So this checks
+// the cause: a leader confirms its own client's keep-alive only once it has heard from a majority since the request arrived.
+class QuorumChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { arrivals_.clear(); }
+
+  void MessageArrives(const SimNode&, const raft::Message& message) override {
+    heard_[message.from] = ++inputs_;
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (std::holds_alternative<kv::RenewLease>(request.body) &&
+        RaftOf(node).role() == Role::kLeader) {
+      arrivals_[request.id] = {++inputs_, RaftOf(node).current_term(),
+                               RaftOf(node).membership().index};
+    }
+  }
+
+  void Responds(const SimNode& node, const Reply& reply) override {
+    const auto found = arrivals_.extract(reply.id);
+    const raft::Node& raft = RaftOf(node);
+    if (found.empty() || !std::holds_alternative<kv::CommandResult>(reply.result) ||
+        found.mapped().term != raft.current_term() ||
+        found.mapped().configuration != raft.membership().index) {
+      return;
+    }
+    const auto was_heard = [&](NodeId id) {
+      return id == node.id() || heard_[id] > found.mapped().input;
+    };
+    if (!LacksMajority(raft.membership().membership, was_heard).empty()) {
+      Fail<kAtResponse>(
+          "lease-expiry", node,
+          "responded to a keep-alive, but has not heard from a majority since it arrived");
+    }
+  }
+
+ private:
+  struct Arrival {
+    std::uint64_t input = 0;
+    Term term;
+    Index configuration;
+  };
+
+  std::uint64_t inputs_ = 0;
+  std::map<NodeId, std::uint64_t> heard_;
+  std::map<RequestId, Arrival> arrivals_;
+};
+
 // An abandoned lease expires. Its age counts the time in which the run has had no fault and a leader. An *ordinary*
 // election, before which no member has restarted and no configuration has changed, takes an election timeout off that
 // age. Any other may reset it, but even then half of each term counts towards the TTL plus the renewal window.
@@ -463,6 +513,7 @@ class LeaseWriteChecker : public Checker {
 void Checkers::AddLeaseCheckers(Judge& judge) {
   AddToAll<lease_checks::PromiseChecker>(judge);
   AddToAll<lease_checks::LatenessChecker>();
+  AddToEach<lease_checks::QuorumChecker>();
   AddToEach<lease_checks::LeaseWriteChecker>();
 }
 

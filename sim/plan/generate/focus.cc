@@ -346,6 +346,7 @@ class Focus {
     settings_.nodes = Pick(random_, {3, 3, 5});
     settings_.renewal_window_us = Pick(random_, {timeout_, 1'000'000, 300'000'000});
     Load({Action::kHeldLease}, 40, 3, 20);
+    Load({Action::kPut}, 60);  // entries keep a restart from turning cluster time back
     Repeat(kIsolate, 4, 3);
     Repeat(kCrash, 5, 1);
     if (random_.Chance(1, 2)) {

@@ -115,6 +115,18 @@ TEST_F(KeepAliveTest, AReadOfALeaseEndsWhenItsLeaderStepsDown) {
   EXPECT_EQ(replicas_.RefusalOf(read), RefusalKind::kNotLeader);
 }
 
+TEST_F(KeepAliveTest, AReadOfALeaseSurvivesALostResponse) {
+  Grant(10);
+  bool is_lost = false;
+  replicas_.Drop([&is_lost](const raft::Message& message) {
+    return std::holds_alternative<raft::ForwardReply>(message.body) &&
+           !std::exchange(is_lost, true);
+  });
+  const RequestId read = Send(follower_, Read{.keys = {}, .lease = kLease});
+  replicas_.Run(Seconds(1));
+  EXPECT_NE(replicas_.FindReply<ReadResult>(read), nullptr);
+}
+
 TEST_F(KeepAliveTest, AnElectionNeitherResetsNorShortensATtl) {
   Grant(20);
   replicas_.Run(Seconds(10));
