@@ -25,7 +25,7 @@ struct LeaseCall {
   LeaseId lease;
   bool is_query = false;
   kv::Credentials credentials = {};
-  Instant deadline = {};  // afterwards, nobody waits for the reply
+  Instant deadline = {};  // afterwards, the caller has timed out
   // Either a request of this node's client, or a follower and its number for the call.
   std::unique_ptr<Request> request = nullptr;
   NodeId follower = {};

@@ -1,4 +1,4 @@
-// Turns changes of the history into watch events, and tells what these will cost.
+// Turns changes of the history into watch events, and estimates their cost.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WATCH_EVENTS_H_
 #define LOCKSTEP_CORE_REPLICA_WATCH_EVENTS_H_

@@ -1,4 +1,4 @@
-// Checks leases against what clients were told, in true time. The log lacks most keep-alives, so these checks follow
+// Checks leases against the responses to clients, in true time. The log lacks most keep-alives, so these checks follow
 // requests and responses, and never read a member's table of renewals. Those about time apply while all clocks keep
 // their drift bound.
 
