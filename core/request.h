@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/bytes.h"
 #include "core/kv/types.h"
 #include "core/raft/membership.h"
 #include "core/raft/membership_change.h"
@@ -44,6 +45,9 @@ struct Request {
   Instant running_deadline = {};
   // The driver encodes the whole response to this write at once, which takes several copies of it.
   bool is_buffered = false;
+  // If not empty, this replaces the content of a kv::Transact body, so that a driver can check, encode and free the
+  // transaction on another thread. It is kv::EncodeCommand() of `credentials` and a command that has passed Check().
+  Bytes encoded = {};
 };
 
 // Where a request spends its time.

@@ -433,15 +433,20 @@ class Replica::Impl {
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
   // cannot fill the log.
   void AdmitCommand(Request request, Instant now, bool is_confirmed);
-  void ProposeOrForward(Request&& request, kv::Command&& command, Instant now);
+  // Returns the request's command, without the fields that the cluster version lacks. The request stays valid.
+  Bytes EncodeForCluster(Request& request) const;
+  // In these two, `command` is a view of `payload`.
+  void ProposeOrForward(Request&& request, const kv::CommandView& command, const Bytes& payload,
+                        Instant now);
   // Returns the command's log position, a refusal, or nullopt if it must wait because IsLogFull().
   using Proposal = std::optional<std::variant<raft::LogPosition, Refusal>>;
-  Proposal Propose(const kv::Command& command, const kv::Credentials& credentials, Instant now);
+  Proposal Propose(const kv::CommandView& command, const Bytes& payload,
+                   const kv::Credentials& credentials, Instant now);
   // Holds this command and all later ones until the present log is applied. Returns nullopt.
   Proposal AwaitAppliedLog(bool lets_renewals_pass = false);
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
-  std::string ConflictWithMachine(const kv::Invocation& invocation) const;
-  std::string ConflictWithMachine(const kv::Transact& command) const;
+  std::string ConflictWithMachine(std::string_view invoked) const;
+  std::string ConflictWithMachine(const kv::TransactView& command) const;
   // Proposes a command that a follower has forwarded, and responds to the follower.
   void ProposeForwarded(Forwarding::Received received, Instant now);
   // Proposes the commands that were queued for forwarding when this node became the leader.

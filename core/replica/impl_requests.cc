@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -41,21 +42,16 @@ bool NeedsNewEntries(const Request& request) {
 }
 
 // Cheap filters that return false for nearly all transactions.
-template <class Operation>
-bool MayHave(const kv::Transaction& transaction, bool (*matches)(const Operation&)) {
-  const auto may_match = [matches](const kv::Operation& operation) {
-    const auto* one = std::get_if<Operation>(&operation);
-    return one != nullptr ? matches(*one) : std::holds_alternative<kv::Nested>(operation);
-  };
-  return std::ranges::any_of(transaction.then, may_match) ||
-         std::ranges::any_of(transaction.otherwise, may_match);
+bool MaySort(const kv::TransactionView& transaction) {
+  return !transaction.nested.empty() ||
+         std::ranges::any_of(transaction.ranges, [](const kv::Range& range) {
+           return range.target == kv::SortTarget::kValue;
+         });
 }
-bool MaySort(const kv::Transaction& transaction) {
-  return MayHave<kv::Range>(
-      transaction, [](const kv::Range& range) { return range.target == kv::SortTarget::kValue; });
-}
-bool MayKeepValues(const kv::Transaction& transaction) {
-  return MayHave<kv::Put>(transaction, [](const kv::Put& put) { return put.keeps_value; });
+bool MayKeepValues(const kv::TransactionView& transaction) {
+  return !transaction.nested.empty() ||
+         std::ranges::any_of(transaction.then, &kv::OperationView::keeps_value) ||
+         std::ranges::any_of(transaction.otherwise, &kv::OperationView::keeps_value);
 }
 
 // Moves the command out of the body, which keeps its alternative. REQUIRES: the body is a command.
@@ -71,7 +67,7 @@ kv::Command TakeCommand(Request& request) {
       request.body);
 }
 
-Request WithCommand(Request request, kv::Command command) {
+void SetCommand(Request& request, kv::Command command) {
   std::visit(
       [&request](auto& body) {
         if constexpr (std::is_assignable_v<decltype(Request::body), decltype(body)>) {
@@ -81,7 +77,6 @@ Request WithCommand(Request request, kv::Command command) {
         }
       },
       command);
-  return request;
 }
 
 }  // namespace
@@ -89,7 +84,8 @@ Request WithCommand(Request request, kv::Command command) {
 void Replica::Impl::Submit(Request request, Instant now) {
   CORE_ASSERT(!requests_.IsPending(request.id));
   node_.TimeIs(now);
-  std::string problem = ValidateRequest(request, config_.limits);
+  std::string problem =
+      request.encoded.empty() ? ValidateRequest(request, config_.limits) : std::string();
   const bool needs_no_write =
       std::holds_alternative<Read>(request.body) ||
       (std::holds_alternative<kv::RenewLease>(request.body) && RenewsInMemory());
@@ -110,7 +106,12 @@ void Replica::Impl::Submit(Request request, Instant now) {
                                           .text = kDiskStalled,
                                           .is_disk_stalled = true});
   } else {
+    const Index last = node_.log().last_index();
+    const bool is_transaction = std::holds_alternative<kv::Transact>(request.body);
     RouteRequest(std::move(request), now);
+    if (is_transaction && node_.log().last_index() > last) {
+      return;  // an entry that is not durable yet lets nothing else proceed
+    }
   }
   ProcessAfterInput();
 }
@@ -123,7 +124,7 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
         machine_.auth().IsNewer(request.credentials, applied()) &&
         (!machine_.auth().is_enabled() || machine_.Authorize(request.credentials).Check(*read));
     // Without a permission, a client must not learn which state machine the cluster runs.
-    std::string conflict = read->query ? ConflictWithMachine(*read->query) : std::string();
+    std::string conflict = read->query ? ConflictWithMachine(read->query->machine) : std::string();
     const bool must_confirm = conflict.empty()
                                   ? is_behind && read->consistency != Consistency::kLinearizable
                                   : is_behind || MayRequireAuth();
@@ -181,37 +182,17 @@ void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) 
   }
 }
 
-void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed) {
-  kv::Command command = TakeCommand(request);
-  const std::optional<kv::CommandError> denial =
-      machine_.auth().is_enabled()
-          ? machine_.Authorize(request.credentials).Check(kv::ViewOf(command))
-          : std::nullopt;
-  if (denial && is_confirmed) {
-    requests_.Respond(request.id, kv::CommandResult(*denial));
-    return;
+Bytes Replica::Impl::EncodeForCluster(Request& request) const {
+  if (!request.encoded.empty() && machine_.rules() >= raft::kRulesWithCompressedValues) {
+    return request.encoded;
   }
-  // The leader refuses such a command before any entry could authorize it, so the check above must be current.
-  const bool must_confirm = !is_confirmed && machine_.rules() >= raft::kRulesWithAuth &&
-                            std::holds_alternative<kv::Transact>(command) &&
-                            !ConflictWithMachine(std::get<kv::Transact>(command)).empty();
-  if (denial || must_confirm) {
-    reads_.AwaitReadBarrier(WithCommand(std::move(request), std::move(command)), node_, requests_);
-    return;
-  }
-  if (config_.memory_bytes_max != 0 && request.client != 0 &&
-      std::holds_alternative<kv::Transact>(command) &&
-      !reads_.ReserveResponse(request, std::get<kv::Transact>(command), machine_, node_,
-                              requests_)) {
-    return;
-  }
+  kv::Command command = request.encoded.empty()
+                            ? TakeCommand(request)
+                            : kv::DecodeCommand(std::exchange(request.encoded, {})).value();
   // Drop the fields that the cluster version does not support.
   if (auto* transact = std::get_if<kv::Transact>(&command);
       transact != nullptr && machine_.rules() < raft::kRulesWithCompressedValues) {
     kv::DropCompressedValues(transact->transaction);
-  }
-  if (machine_.rules() < raft::kRulesWithAuth) {
-    request.credentials = {};
   }
   if (machine_.rules() < raft::kRulesWithOwners) {  // the cluster version of release 0.1
     // A session deduplicates a client's retries. Its owner is a label for operators.
@@ -221,18 +202,57 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
       kv::FitFirstRelease(transact->transaction);  // clears Put::without_previous
     }
   }
-  ProposeOrForward(std::move(request), std::move(command), now);
+  Bytes payload = kv::EncodeCommand(
+      command, machine_.rules() < raft::kRulesWithAuth ? kv::Credentials() : request.credentials);
+  SetCommand(request, std::move(command));
+  return payload;
 }
 
-void Replica::Impl::ProposeOrForward(Request&& request, kv::Command&& command, Instant now) {
-  if (request.forwards && node_.role() != raft::Role::kLeader &&
-      machine_.rules() >= raft::kRulesWithHistory) {  // this cluster version also added forwarding
-    forwarding_.Enqueue(request, kv::EncodeCommand(command, request.credentials), requests_);
+void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed) {
+  const Bytes payload = EncodeForCluster(request);
+  kv::CommandView command;
+  if (!kv::ReadCommand(payload, command)) {
+    requests_.Refuse(request.id, RefusalKind::kInvalid,
+                     "the request takes " + std::to_string(payload.size()) +
+                         " bytes in the log; the limit of an entry is " +
+                         std::to_string(kv::kCommandBytesMax));
     return;
   }
-  const Proposal proposed = Propose(command, request.credentials, now);
+  const auto* const transact = std::get_if<kv::TransactView>(&command);
+  const std::optional<kv::CommandError> denial =
+      machine_.auth().is_enabled() ? machine_.Authorize(request.credentials).Check(command)
+                                   : std::nullopt;
+  if (denial && is_confirmed) {
+    requests_.Respond(request.id, kv::CommandResult(*denial));
+    return;
+  }
+  // The leader refuses such a command before any entry could authorize it, so the check above must be current.
+  const bool must_confirm = !is_confirmed && machine_.rules() >= raft::kRulesWithAuth &&
+                            transact != nullptr && !ConflictWithMachine(*transact).empty();
+  if (denial || must_confirm) {
+    reads_.AwaitReadBarrier(std::move(request), node_, requests_);
+    return;
+  }
+  if (config_.memory_bytes_max != 0 && request.client != 0 && transact != nullptr &&
+      !reads_.ReserveResponse(request, transact->transaction, machine_, node_, requests_)) {
+    return;
+  }
+  if (machine_.rules() < raft::kRulesWithAuth) {
+    request.credentials = {};
+  }
+  ProposeOrForward(std::move(request), command, payload, now);
+}
+
+void Replica::Impl::ProposeOrForward(Request&& request, const kv::CommandView& command,
+                                     const Bytes& payload, Instant now) {
+  if (request.forwards && node_.role() != raft::Role::kLeader &&
+      machine_.rules() >= raft::kRulesWithHistory) {  // this cluster version also added forwarding
+    forwarding_.Enqueue(request, payload, requests_);
+    return;
+  }
+  const Proposal proposed = Propose(command, payload, request.credentials, now);
   if (!proposed) {
-    held_.Hold(WithCommand(std::move(request), std::move(command)), requests_);
+    held_.Hold(std::move(request), requests_);
   } else if (const auto* refusal = std::get_if<Refusal>(&*proposed)) {
     requests_.Respond(request.id, *refusal);
   } else {
@@ -249,7 +269,7 @@ Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog(bool lets_renewals_pass) 
   return std::nullopt;
 }
 
-Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
+Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, const Bytes& payload,
                                                const kv::Credentials& credentials, Instant now) {
   const auto refuse = [](RefusalKind kind, std::string text) {
     return Refusal{.kind = kind, .leader = {}, .text = std::move(text)};
@@ -257,7 +277,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
   if (node_.role() != raft::Role::kLeader) {
     return NotLeaderRefusal(node_.leader());
   }
-  const auto* transact = std::get_if<kv::Transact>(&command);
+  const auto* transact = std::get_if<kv::TransactView>(&command);
   if (IsLogFull() && (transact != nullptr || std::holds_alternative<kv::GrantLease>(command) ||
                       !lets_renewals_pass_)) {
     return std::nullopt;
@@ -281,7 +301,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
       !node_.is_transferring()) {
     return AwaitAppliedLog(/*lets_renewals_pass=*/true);
   }
-  if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command)))) {
+  if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(command))) {
     return refuse(RefusalKind::kNoSpace,
                   "no space for more data: only deletes and reads are served");
   }
@@ -317,13 +337,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
                         ": use several transactions");
     }
   }
-  Bytes payload = kv::EncodeCommand(command, credentials);
-  if (payload.size() > kv::kCommandBytesMax) {
-    return refuse(RefusalKind::kInvalid, "the request takes " + std::to_string(payload.size()) +
-                                             " bytes in the log; the limit of an entry is " +
-                                             std::to_string(kv::kCommandBytesMax));
-  }
-  auto proposed = node_.Propose(std::move(payload), now);
+  auto proposed = node_.Propose(payload, now);
   if (const auto* refusal = std::get_if<raft::ProposalRefusal>(&proposed)) {
     switch (*refusal) {
       case raft::ProposalRefusal::kNotLeader:
@@ -345,15 +359,15 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
   return position;
 }
 
-std::string Replica::Impl::ConflictWithMachine(const kv::Invocation& invocation) const {
-  if (machine_.hosted().Is(invocation.machine)) {
+std::string Replica::Impl::ConflictWithMachine(std::string_view invoked) const {
+  if (machine_.hosted().Is(invoked)) {
     return {};
   }
-  return "this cluster does not run the state machine \"" + invocation.machine + "\"";
+  return "this cluster does not run the state machine \"" + std::string(invoked) + "\"";
 }
-std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) const {
+std::string Replica::Impl::ConflictWithMachine(const kv::TransactView& command) const {
   if (command.invocation.has_value()) {
-    return ConflictWithMachine(*command.invocation);
+    return ConflictWithMachine(command.invocation->machine);
   }
   if (config_.state_machine == nullptr || !machine_.hosted().IsWrittenBy(command.transaction)) {
     return {};
@@ -370,22 +384,24 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   }
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};
   kv::Credentials credentials;
-  const std::optional<kv::Command> command =
-      kv::DecodeForwarded(received.forward.command.view(), &credentials);
+  const Bytes& payload = received.forward.command;
+  kv::CommandView view;
+  const kv::CommandView* const command =
+      kv::ReadCommand(payload, view, &credentials) ? &view : nullptr;
   const bool leads = node_.role() == raft::Role::kLeader;
-  const auto* const renew = command ? std::get_if<kv::RenewLease>(&*command) : nullptr;
+  const auto* const renew = std::get_if<kv::RenewLease>(command);
   if (const std::optional<LeaseId> lease = renew != nullptr ? renew->lease : received.forward.query;
       lease && leads && RenewsInMemory()) {
     return CallForFollower(received, *lease, std::move(credentials));
   }
-  if (BlocksWrites() && command && std::holds_alternative<kv::Transact>(*command)) {
+  if (BlocksWrites() && std::get_if<kv::TransactView>(command) != nullptr) {
     return forwarding_.Hold(std::move(received), node_);
   }
-  const Proposal proposed = command  ? Propose(*command, credentials, now)
-                            : !leads ? NotLeaderRefusal(node_.leader())
-                                     : Refusal{.kind = RefusalKind::kInvalid,
-                                               .leader = {},
-                                               .text = "the forwarded command cannot be decoded"};
+  const Proposal proposed = command != nullptr ? Propose(*command, payload, credentials, now)
+                            : !leads           ? NotLeaderRefusal(node_.leader())
+                                               : Refusal{.kind = RefusalKind::kInvalid,
+                                                         .leader = {},
+                                                         .text = "the forwarded command cannot be decoded"};
   if (!proposed) {
     return forwarding_.Hold(std::move(received), node_);
   }
@@ -432,12 +448,20 @@ void Replica::Impl::ProposeQueued() {
                     .body = {},
                     .forwards = true,
                     .waits_for_leader = queued.waits_for_leader};
-    kv::Command command = *kv::DecodeCommand(queued.command.view(), &request.credentials);
-    if (auto* const transact = std::get_if<kv::Transact>(&command); transact && BlocksWrites()) {
-      request.body = std::move(*transact);
+    kv::CommandView command;
+    const bool is_valid = kv::ReadCommand(queued.command, command, &request.credentials);
+    CORE_ASSERT(is_valid);
+    const bool is_transaction = std::holds_alternative<kv::TransactView>(command);
+    if (is_transaction) {
+      request.body = kv::Transact();
+      request.encoded = queued.command;
+    } else {
+      SetCommand(request, kv::DecodeCommand(queued.command).value());
+    }
+    if (is_transaction && BlocksWrites()) {
       held_.Hold(std::move(request), requests_);
     } else {
-      ProposeOrForward(std::move(request), std::move(command), node_.now());
+      ProposeOrForward(std::move(request), command, queued.command, node_.now());
     }
   }
 }

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 #include <variant>
-#include <vector>
 
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/leases.h"
@@ -11,14 +10,14 @@
 namespace lockstep {
 namespace {
 
-std::uint64_t GrowthOfTransaction(const kv::Transaction& transaction) {
-  const auto of_branch = [](const std::vector<kv::Operation>& operations) {
+std::uint64_t GrowthOfTransaction(const kv::TransactionView& transaction) {
+  const auto of_branch = [&transaction](const auto& operations) {
     std::uint64_t bytes = 0;
-    for (const kv::Operation& operation : operations) {
-      if (const auto* put = std::get_if<kv::Put>(&operation)) {
-        bytes += kv::History::GrowthOfPut(put->key.size());
-      } else if (const auto* nested = std::get_if<kv::Nested>(&operation)) {
-        bytes += GrowthOfTransaction(nested->transaction.front());
+    for (const kv::OperationView& operation : operations) {
+      if (operation.kind == kv::OperationView::Kind::kPut) {
+        bytes += kv::History::GrowthOfPut(operation.key.size());
+      } else if (operation.kind == kv::OperationView::Kind::kNested) {
+        bytes += GrowthOfTransaction(transaction.nested[operation.index]);
       }
     }
     return bytes;
@@ -28,8 +27,8 @@ std::uint64_t GrowthOfTransaction(const kv::Transaction& transaction) {
 
 }  // namespace
 
-std::uint64_t IndexGrowth::Of(const kv::Command& command) {
-  if (const auto* transact = std::get_if<kv::Transact>(&command)) {
+std::uint64_t IndexGrowth::Of(const kv::CommandView& command) {
+  if (const auto* transact = std::get_if<kv::TransactView>(&command)) {
     // Only a user's state machine knows how many rows it adds.
     return transact->invocation ? kv::History::GrowthOfPut(0)
                                 : GrowthOfTransaction(transact->transaction);

@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "core/kv/types.h"
+#include "core/kv/command/command_view.h"
 #include "core/raft/node.h"
 #include "core/types.h"
 
@@ -15,7 +15,7 @@ namespace lockstep {
 class IndexGrowth {
  public:
   // Returns about the most that the command adds. Deletes add nothing, because the index has reserved their memory.
-  static std::uint64_t Of(const kv::Command& command);
+  static std::uint64_t Of(const kv::CommandView& command);
 
   // Returns an upper bound for the entries after `applied`. It drops to 0 once all that were counted are applied.
   // REQUIRES: `leader` leads.

@@ -224,7 +224,7 @@ void Requests::SnapshotApplied(Index applied) {
   }
 }
 
-void ProposedCommands::Add(const kv::Transact& command, const kv::Credentials& credentials,
+void ProposedCommands::Add(const kv::TransactView& command, const kv::Credentials& credentials,
                            raft::LogPosition position) {
   if (command.session == SessionId()) {
     return;
@@ -234,7 +234,7 @@ void ProposedCommands::Add(const kv::Transact& command, const kv::Credentials& c
   keys_.emplace_back(position.index, key);
 }
 
-std::optional<raft::LogPosition> ProposedCommands::Find(const kv::Transact& command,
+std::optional<raft::LogPosition> ProposedCommands::Find(const kv::TransactView& command,
                                                         const kv::Credentials& credentials,
                                                         const raft::Log& log, Index applied) const {
   const auto found = positions_.find({command.session, command.sequence});

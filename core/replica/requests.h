@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "absl/container/btree_set.h"
+#include "core/kv/command/command_view.h"
 #include "core/kv/types.h"
 #include "core/raft/log.h"
 #include "core/raft/membership.h"
@@ -176,12 +177,12 @@ class Requests {
 class ProposedCommands {
  public:
   // Records that `command` was proposed at `position`. Ignores a command without a session.
-  void Add(const kv::Transact& command, const kv::Credentials& credentials,
+  void Add(const kv::TransactView& command, const kv::Credentials& credentials,
            raft::LogPosition position);
 
   // Returns the position of an unapplied entry with the same command and credentials, if any. Only the log's last term
   // counts, since another leader may have closed the session.
-  std::optional<raft::LogPosition> Find(const kv::Transact& command,
+  std::optional<raft::LogPosition> Find(const kv::TransactView& command,
                                         const kv::Credentials& credentials, const raft::Log& log,
                                         Index applied) const;
 

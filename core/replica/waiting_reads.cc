@@ -263,11 +263,10 @@ void WaitingReads::AwaitReadBarrier(Request request, raft::Node& node, Requests&
   }
 }
 
-bool WaitingReads::ReserveResponse(Request& request, kv::Transact& command,
+bool WaitingReads::ReserveResponse(Request& request, const kv::TransactionView& transaction,
                                    const kv::Machine& machine, raft::Node& node,
                                    Requests& requests) {
   const RequestId id = request.id;
-  const kv::Transaction& transaction = command.transaction;
   const kv::TransactionCost cost = kv::CostOf(machine.store(), transaction);
   if ((!cost.has_long_range && cost.result_bytes < limits_.large_bytes) ||
       !writes_.insert(id).second) {
@@ -280,8 +279,7 @@ bool WaitingReads::ReserveResponse(Request& request, kv::Transact& command,
     budget_.Reserve(id, lane, memory);
     return true;
   }
-  Read read{.keys = {}, .transaction = transaction};
-  request.body = std::move(command);
+  Read read{.keys = {}, .transaction = kv::ToTransaction(transaction)};
   AwaitReadBarrier(std::move(request), node, requests);
   if (AwaitsRead* const awaited = requests.FindRead(id)) {
     awaited->read = std::move(read);

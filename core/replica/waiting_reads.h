@@ -53,10 +53,9 @@ class WaitingReads {
   bool has_resumed() const { return !resumed_.empty(); }
 
   // Reserves memory for the response to a write, before it is proposed: applying cannot wait for clients. Returns false
-  // if the write must wait. It then moves from both, and either refuses it or passes it to TakeResumed().
-  // `command` was taken from the body of `request`.
-  bool ReserveResponse(Request& request, kv::Transact& command, const kv::Machine& machine,
-                       raft::Node& node, Requests& requests);
+  // if the write must wait. It then moves from `request`, and either refuses it or passes it to TakeResumed().
+  bool ReserveResponse(Request& request, const kv::TransactionView& transaction,
+                       const kv::Machine& machine, raft::Node& node, Requests& requests);
   // Passes those reservations on to the replies of their writes.
   void CountResponses(std::vector<Reply>& replies);
   // The memory of the writes that have no reply yet.

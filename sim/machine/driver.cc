@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "core/kv/codec.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/heap.h"
@@ -28,6 +29,14 @@ std::optional<kv::Summary> NewSummary(const StateWrite& write) {
   std::string error;
   const std::optional<kv::Image> image = storage::UnpackChunk(received->part, &error);
   return image.has_value() ? std::optional(image->summary) : std::nullopt;
+}
+
+// Returns the request with its transaction in the body, where listeners expect it.
+Request Decoded(Request request) {
+  if (!request.encoded.empty()) {
+    request.body = std::get<kv::Transact>(kv::DecodeCommand(request.encoded).value());
+  }
+  return request;
 }
 
 // Machines share no memory, so the bytes of a message must leave the heap of its sender, and enter that of its receiver.
@@ -208,7 +217,9 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     --log_reports_in_flight_;
     listeners_.Notify(&NodeListener::LogReported, persisted->id);
   } else if (const auto* request = std::get_if<Request>(&input)) {
-    listeners_.Notify(NodeListener::kRequestArrives, &NodeListener::RequestArrives, *request);
+    const HeapScope unmeasured(nullptr);
+    listeners_.Notify(NodeListener::kRequestArrives, &NodeListener::RequestArrives,
+                      Decoded(*request));
   } else if (const auto* canceled = std::get_if<CanceledRequest>(&input)) {
     listeners_.Notify(&NodeListener::RequestCanceled, canceled->id);
   } else if (const auto* responses = std::get_if<LargeReadsConsumed>(&input)) {

@@ -19,6 +19,7 @@ server::AdmissionLimits WithSettings(server::AdmissionLimits limits,
   const ReplicaConfig& config = settings.core;
   limits.slow_request = settings.slow_request;
   limits.response_bytes_max = std::min(limits.response_bytes_max, settings.response_bytes_max);
+  limits.request_limits = config.limits;
   limits.pending_requests_max =
       std::min(limits.pending_requests_max, config.limits.pending_requests_max);
   limits.uncommitted_bytes_max =

@@ -592,8 +592,6 @@ bool Parse(CanonicalReader in, CommandView& command, Credentials& credentials) {
 
 // ---- Conversions between commands and views
 
-Transaction ToTransaction(const TransactionView& view);
-
 Operation ToOperation(const OperationView& view, const TransactionView& whole) {
   switch (view.kind) {
     case OperationView::Kind::kGet:
@@ -614,21 +612,6 @@ Operation ToOperation(const OperationView& view, const TransactionView& whole) {
       return Nested{{ToTransaction(whole.nested[view.index])}};
   }
   CORE_ASSERT(false);
-}
-
-Transaction ToTransaction(const TransactionView& view) {
-  Transaction transaction;
-  for (const ConditionView& each : view.conditions) {
-    transaction.conditions.push_back({std::string(each.key), each.target, each.comparison,
-                                      std::string(each.value), each.number, std::string(each.end)});
-  }
-  for (const OperationView& each : view.then) {
-    transaction.then.push_back(ToOperation(each, view));
-  }
-  for (const OperationView& each : view.otherwise) {
-    transaction.otherwise.push_back(ToOperation(each, view));
-  }
-  return transaction;
 }
 
 Command ToCommand(const CommandView& view) {
@@ -694,15 +677,27 @@ bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credent
 }
 
 std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials) {
-  std::optional<Command> command = DecodeForwarded(bytes, credentials);
-  auto* const transact = command.has_value() ? std::get_if<Transact>(&*command) : nullptr;
+  CommandView view;
+  if (!ReadCommand(bytes, view, credentials)) return std::nullopt;
+  std::optional<Command> command = ToCommand(view);
+  auto* const transact = std::get_if<Transact>(&*command);
   if (transact != nullptr && !DecompressValues(transact->transaction)) return std::nullopt;
   return command;
 }
 
-std::optional<Command> DecodeForwarded(std::string_view bytes, Credentials* credentials) {
-  CommandView view;
-  return ReadCommand(bytes, view, credentials) ? std::optional(ToCommand(view)) : std::nullopt;
+Transaction ToTransaction(const TransactionView& view) {
+  Transaction transaction;
+  for (const ConditionView& each : view.conditions) {
+    transaction.conditions.push_back({std::string(each.key), each.target, each.comparison,
+                                      std::string(each.value), each.number, std::string(each.end)});
+  }
+  for (const OperationView& each : view.then) {
+    transaction.then.push_back(ToOperation(each, view));
+  }
+  for (const OperationView& each : view.otherwise) {
+    transaction.otherwise.push_back(ToOperation(each, view));
+  }
+  return transaction;
 }
 
 TransactionView::TransactionView(const Transaction& transaction) {
@@ -733,21 +728,6 @@ bool CanWrite(const TransactView& command) {
 const InvocationView* InvocationOf(const CommandView& command) {
   const auto* transact = std::get_if<TransactView>(&command);
   return transact != nullptr && transact->invocation.has_value() ? &*transact->invocation : nullptr;
-}
-
-CommandView ViewOf(const Command& command) {
-  return std::visit(
-      [](const auto& body) -> CommandView {
-        if constexpr (std::is_same_v<std::decay_t<decltype(body)>, Transact>) {
-          TransactView view{body.session, body.sequence, body.acknowledged, body.transaction};
-          if (body.invocation.has_value())
-            view.invocation = {body.invocation->machine, body.invocation->input};
-          return view;
-        } else {
-          return body;
-        }
-      },
-      command);
 }
 
 bool AddsData(const CommandView& command) {

@@ -85,8 +85,8 @@ using CommandView =
 // Decodes a log entry's command without copying: `bytes` must outlive `view`. Returns false, and leaves
 // `view` unspecified, if the bytes are malformed.
 bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials = nullptr);
-// Like DecodeCommand(), for a command that will only be encoded again: a compressed put gets no plain value.
-std::optional<Command> DecodeForwarded(std::string_view bytes, Credentials* credentials);
+// Copies the transaction. A compressed put gets no plain value.
+Transaction ToTransaction(const TransactionView& view);
 // Returns the lowest cluster version that can decode the command.
 std::uint32_t VersionOf(const CommandView& command);
 
@@ -96,9 +96,6 @@ bool CanWrite(const TransactView& command);
 
 // Returns null unless the command invokes a user's state machine.
 const InvocationView* InvocationOf(const CommandView& command);
-
-// `command` must outlive the view.
-CommandView ViewOf(const Command& command);
 
 // Returns true if the command can grow the data. Sessions do not count: their size is bounded, and deletes need them.
 bool AddsData(const CommandView& command);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <string_view>
-#include <variant>
 
 #include "core/kv/mvcc/selection.h"
 
@@ -32,43 +31,42 @@ class CostCounter {
  public:
   explicit CostCounter(const Store& store) : store_(store) {}
 
-  void Add(const Transaction& transaction) {
+  void Add(const TransactionView& transaction) {
     for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
-      for (const Operation& operation : *branch) {
-        std::visit([this](const auto& one) { Add(one); }, operation);
-      }
+      for (const OperationView& operation : *branch) Add(operation, transaction);
     }
   }
 
   TransactionCost cost;
 
  private:
-  void Add(const Get& get) { AddResult(get.key); }
-  void Add(const Delete& removal) { AddResult(removal.key); }
-  void Add(const Put& put) {
-    if (!put.without_previous) AddResult(put.key);
-    if (put.keeps_value) {
+  void Add(const OperationView& operation, const TransactionView& whole) {
+    using Kind = OperationView::Kind;
+    if (operation.kind == Kind::kNested) {
+      Add(whole.nested[operation.index]);
+    } else if (operation.kind == Kind::kRange) {
+      const Range& range = whole.ranges[operation.index];
+      if (!range.count_only && !store_.Refuses(range)) {
+        AddResult(range.keys.key, range.keys.end, range.revision);
+      }
+    } else if (!operation.without_previous) {
+      AddResult(operation.key, operation.end, {});
+    }
+    if (operation.keeps_value) {
       ++cost.kept_values;
-      cost.kept_bytes += ValueBytes(put.key);
+      cost.kept_bytes += ValueBytes(operation.key);
     }
   }
-  void Add(const Range& range) {
-    if (!range.count_only && !store_.Refuses(range)) AddResult(range.keys, range.revision);
-  }
-  void Add(const DeleteRange& removal) {
-    if (!removal.without_previous) AddResult(removal.keys, {});
-  }
-  void Add(const Nested& nested) { Add(nested.transaction.front()); }
 
   std::uint64_t ValueBytes(std::string_view key, Revision revision = {}) const {
     const Version* const version = store_.history().FindAt(key, revision);
     return version == nullptr ? 0 : version->value_size();
   }
-  void AddResult(std::string_view key, Revision revision = {}) {
-    cost.result_bytes += kKeyValueMemoryBytes + key.size() + ValueBytes(key, revision);
-  }
-  void AddResult(const KeyRange& keys, Revision revision) {
-    if (keys.end.empty()) return AddResult(keys.key, revision);
+  void AddResult(std::string_view key, std::string_view end, Revision revision) {
+    if (end.empty()) {
+      cost.result_bytes += kKeyValueMemoryBytes + key.size() + ValueBytes(key, revision);
+      return;
+    }
     cost.returns_range = true;
     if (cost.has_long_range) return;
     Work work(store_.history(), {}, {.slice = units_left_});
@@ -76,7 +74,7 @@ class CostCounter {
       cost.result_bytes += kKeyValueMemoryBytes + version.key->key().size() + version.value_size();
       return true;
     };
-    cost.has_long_range = !store_.history().Walk(keys.key, keys.end, revision, work, add).is_done();
+    cost.has_long_range = !store_.history().Walk(key, end, revision, work, add).is_done();
     units_left_ -= std::min(units_left_, work.TakeEffort().units);
   }
 
@@ -112,7 +110,7 @@ void PrefetchValues(const Store& store, const TransactionView& transaction, bool
   }
 }
 
-TransactionCost CostOf(const Store& store, const Transaction& transaction) {
+TransactionCost CostOf(const Store& store, const TransactionView& transaction) {
   CostCounter counter(store);
   counter.Add(transaction);
   return counter.cost;

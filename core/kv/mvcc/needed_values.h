@@ -31,7 +31,7 @@ struct TransactionCost {
   std::uint64_t kept_values = 0;
   std::uint64_t kept_bytes = 0;
 };
-TransactionCost CostOf(const Store& store, const Transaction& transaction);
+TransactionCost CostOf(const Store& store, const TransactionView& transaction);
 
 }  // namespace lockstep::kv
 

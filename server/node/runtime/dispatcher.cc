@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/base/buggify.h"
+#include "core/kv/codec.h"
 #include "core/kv/command/payload.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/machine/machine.h"
@@ -40,6 +41,17 @@ std::size_t PayloadBytes(const ReplyResult& reply) {
   return result == nullptr ? 0 : kv::PayloadOf(*result);
 }
 
+bool ReturnsValues(const kv::Transaction& transaction) {
+  const auto returns_values = [](const kv::Operation& operation) {
+    const auto* const put = std::get_if<kv::Put>(&operation);
+    const auto* const removal = std::get_if<kv::DeleteRange>(&operation);
+    return put != nullptr ? !put->without_previous
+                          : removal == nullptr || !removal->without_previous;
+  };
+  return std::ranges::any_of(transaction.then, returns_values) ||
+         std::ranges::any_of(transaction.otherwise, returns_values);
+}
+
 // Returns the time after which a write in flight is neither in the leader's log nor on its way there, or nullopt if
 // that is unknown. A follower gives up on a silent leader within two election timeouts.
 std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
@@ -72,9 +84,7 @@ void Dispatcher::Submit(std::vector<ClientRequest> requests, Execution execution
   std::size_t admitted = 0;
   for (ClientRequest& request : requests) {
     if (Admit(request)) {
-      if (auto* const transact = std::get_if<kv::Transact>(&request.body)) {
-        kv::CompressValues(transact->transaction, limits_.compressed_bytes_min);
-      }
+      Prepare(request);
       if (&request != &requests[admitted]) {
         requests[admitted] = std::move(request);
       }
@@ -149,6 +159,18 @@ bool Dispatcher::Admit(ClientRequest& request) {
     return false;
   }
   return true;
+}
+
+void Dispatcher::Prepare(ClientRequest& request) const {
+  auto* const transact = std::get_if<kv::Transact>(&request.body);
+  if (transact == nullptr) {
+    return;
+  }
+  request.returns_values = transact->invocation || ReturnsValues(transact->transaction);
+  kv::CompressValues(transact->transaction, limits_.compressed_bytes_min);
+  if (limits_.request_limits && Check(*transact, *limits_.request_limits).empty()) {
+    request.encoded = kv::EncodeCommand(std::exchange(*transact, {}), request.credentials);
+  }
 }
 
 void Dispatcher::RemoveFromQueueSize(const ClientRequest& request) {

@@ -82,6 +82,8 @@ struct AdmissionLimits {
   std::uint64_t paced_request_bytes_max = 512 << 20;
   // Values of this size are compressed on the thread that submits them.
   std::uint64_t compressed_bytes_min = kv::kCompressedBytesMin;
+  // The replica's limits of a request. If they are set, transactions are also checked and encoded on that thread.
+  std::optional<Limits> request_limits = {};
   // The phases of a request that takes this long are sampled several times. 0: no request is slow.
   Duration slow_request = {};
 };
@@ -119,10 +121,13 @@ class Dispatcher {
     Duration stuck_timeout = {};
     bool is_buffered = true;  // see Request::is_buffered
     RequestRecord* trace =
-        nullptr;             // gets the user and the phases; must live until `done` is called
-    Instant arrived = {};    // if set, a request that completes soon after gets no phases
-    std::size_t bytes = 0;   // set on admission
-    Instant queued_at = {};  // when it was queued
+        nullptr;           // gets the user and the phases; must live until `done` is called
+    Instant arrived = {};  // if set, a request that completes soon after gets no phases
+    // Set on admission:
+    std::size_t bytes = 0;
+    bool returns_values = false;  // it is a write whose response may have values
+    Bytes encoded = {};           // see Request::encoded
+    Instant queued_at = {};
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
@@ -306,6 +311,8 @@ class Dispatcher {
  private:
   // Counts the request as queued, or fails it and returns false.
   bool Admit(ClientRequest& request);
+  // Does the work on a transaction that needs no replica, which spares the core thread.
+  void Prepare(ClientRequest& request) const;
   void RemoveFromQueueSize(const ClientRequest& request);
   // Fails a request that was waiting for capacity.
   void FailWaiting(const ClientRequest& request, ReplyResult reply);

@@ -9,17 +9,6 @@
 namespace lockstep::server {
 namespace {
 
-bool ReturnsValues(const kv::Transaction& transaction) {
-  const auto returns_values = [](const kv::Operation& operation) {
-    const auto* const put = std::get_if<kv::Put>(&operation);
-    const auto* const removal = std::get_if<kv::DeleteRange>(&operation);
-    return put != nullptr ? !put->without_previous
-                          : removal == nullptr || !removal->without_previous;
-  };
-  return std::ranges::any_of(transaction.then, returns_values) ||
-         std::ranges::any_of(transaction.otherwise, returns_values);
-}
-
 // Administrative requests are rare, and may be needed to end an overload.
 bool IsAdministrative(const RequestBody& body) {
   return std::holds_alternative<raft::MembershipChange>(body) ||
@@ -69,8 +58,7 @@ RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
   }
   // With an allowance for the command's encoding and credentials.
   Cost cost{.log_bytes = request.bytes + request.bytes / 16 + 256};
-  const auto* transact = std::get_if<kv::Transact>(&request.body);
-  if (transact != nullptr && (transact->invocation || ReturnsValues(transact->transaction))) {
+  if (request.returns_values) {
     cost.response_bytes = response_bytes;
   }
   return cost;
@@ -138,7 +126,8 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
           std::move(request.credentials),
           request.client,
           {},
-          request.is_buffered};
+          request.is_buffered,
+          std::move(request.encoded)};
 }
 
 void RequestScheduler::Enqueue(ClientRequest request) {

@@ -84,6 +84,7 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
                                .paced_requests_max = AdmissionLimits().paced_requests_max +
                                                      4 * settings_.queued_requests_max,
                                .paced_request_bytes_max = 8 * settings_.queued_request_bytes_max,
+                               .request_limits = settings_.core.limits,
                                .slow_request = settings_.slow_request};
   PeerSender* const sender = this;
   driver_ =

@@ -19,11 +19,10 @@ Transact CompressedPut(const std::string& value = std::string(5000, 'v')) {
   return put;
 }
 
-TEST(CompressedValueTest, RoundTripsAndIsForwardedUnchanged) {
+TEST(CompressedValueTest, RoundTrips) {
   const std::string encoded = EncodeCommand(CompressedPut());
   EXPECT_LT(encoded.size(), 100U);
   EXPECT_EQ(DecodeCommand(encoded), Command(CompressedPut()));
-  EXPECT_EQ(EncodeCommand(DecodeForwarded(encoded, nullptr).value()), encoded);
 }
 
 TEST(CompressedValueTest, SmallAndRandomValuesStayPlain) {
@@ -72,7 +71,8 @@ TEST(CompressedValueTest, AnyFlippedBitInTheKeyOrTheValueIsRejected) {
       Transact command = CompressedPut();
       char& byte = (std::get<Put>(command.transaction.then[0]).*field)[bit / 8];
       byte = static_cast<char>(byte ^ 1 << bit % 8);
-      EXPECT_FALSE(DecodeForwarded(EncodeCommand(command), nullptr).has_value()) << bit;
+      CommandView view;
+      EXPECT_FALSE(ReadCommand(EncodeCommand(command), view)) << bit;
     }
   }
 }

@@ -260,8 +260,10 @@ TEST_F(HostedMachineTest, CommandsNeedReadWritePermissionAndQueriesNeedRead) {
             .permission = {RowPrefixOf("journal"), RowsEndOf("journal"), type}});
     const kv::Credentials user{.proof = kv::Credentials::Proof::kCertificate, .name = "user"};
     const kv::Authorizer authorizer = machine(leader_).Authorize(user);
-    const kv::Command command = CommandOf("a+x");
-    return std::pair(!authorizer.Check(kv::ViewOf(command)),
+    const Bytes encoded = kv::EncodeCommand(CommandOf("a+x"));
+    kv::CommandView command;
+    EXPECT_TRUE(kv::ReadCommand(encoded, command));
+    return std::pair(!authorizer.Check(command),
                      !authorizer.Check(Read{.keys = {}, .query = kv::Invocation{"journal", ""}}));
   };
   EXPECT_EQ(permits(Type::kWrite), std::pair(false, false));

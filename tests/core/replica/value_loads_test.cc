@@ -131,7 +131,7 @@ TEST_F(ValueLoadsTest, ARetryAfterItsSessionsCloseDoesNotJoinTheUnappliedEntry) 
 }
 
 TEST(ProposedCommandsTest, ARetryJoinsNoEntryOfAnEarlierTerm) {
-  const kv::Transact command{.session = {1}, .sequence = 1};
+  const kv::TransactView command{.session = {1}, .sequence = 1};
   raft::Log log({}, {});
   log.Append({.index = {1}, .term = {1}});
   ProposedCommands proposed;

@@ -356,6 +356,19 @@ TEST(DriverTest, RequestsBeyondTheQueueAreRefusedAtOnce) {
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "2")).get()));
 }
 
+TEST(DriverTest, ATransactionThatTheCallerEncodesIsStillChecked) {
+  AdmissionLimits options;
+  options.request_limits = Limits();
+  StandaloneNode node(std::make_unique<FakeDisk>(), options);
+  node.WaitUntilItLeads();
+  const std::string compressible(5000, 'v');
+  EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", compressible)).get()));
+  EXPECT_EQ(std::get<ReadResult>(Ask(*node.driver, GetRequest("a")).get()).keys.at(0).value().value,
+            compressible);
+  const std::string long_key(Limits().key_bytes_max + 1, 'k');
+  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest(long_key, "1")).get(), RefusalKind::kInvalid));
+}
+
 TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
   AdmissionLimits options;
   options.queued_request_bytes_max = 1000;

@@ -50,6 +50,7 @@ class FieldValues {
     std::size_t wanted = 2;
   };
 
+  void Add(const std::string& name, const Bytes& value) { Add(name, std::string(value.view())); }
   void Add(const std::string& name, const std::string& value) {
     Seen& field = fields_[name];
     if (field.values.size() < field.wanted) {
@@ -165,7 +166,7 @@ FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_r
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
 FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client,
-       running_deadline, is_buffered)
+       running_deadline, is_buffered, encoded)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;
