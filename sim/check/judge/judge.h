@@ -94,6 +94,12 @@ class Judge {
            Checkpointed(node) >= position.index;
   }
 
+  // Whether it holds every entry that has been committed so far, or its effect.
+  bool HoldsAllCommitted(NodeId node) const {
+    const Index last = canonical_.last_index();
+    return Checkpointed(node) >= last || At(node).durable.TermAt(last) == canonical_.TermAt(last);
+  }
+
   // The bounds that all members apply.
   void SetBounds(const kv::Bounds& bounds) { exactly_once_.SetBounds(bounds); }
   // The state machine that all members run, or null.

@@ -106,7 +106,7 @@ class OutageChecker : public Checker {
     state_.leaderless = raft.leader() == NodeId() ? state_.leaderless + step : Duration();
     state_.stalled =
         state_.is_writing && raft.role() != Role::kLeader ? state_.stalled + step : Duration();
-    state_.behind = state_.is_writing && raft.durable_index() < judge_.canonical().last_index()
+    state_.behind = state_.is_writing && HasReference(node) && !judge_.HoldsAllCommitted(node.id())
                         ? state_.behind + step
                         : Duration();
     // A credential check may take the request timeout, of seven election timeouts.

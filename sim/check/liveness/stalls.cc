@@ -1,7 +1,6 @@
 // A member whose disk stalls harms only itself.
 
 #include <algorithm>
-#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -10,6 +9,7 @@
 
 #include "core/kv/codec.h"
 #include "sim/check/checker.h"
+#include "sim/check/model/disk_lag.h"
 
 namespace lockstep::sim {
 namespace {
@@ -150,44 +150,50 @@ class StalledLogChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode&) override {
-    storing_.clear();
+  void Loaded(const SimNode&, const StoredState& stored) override {
+    lag_ =
+        DiskLag(std::max(LogShadow(stored.log).last_index(), stored.image.summary.applied_index));
     met_stall_.clear();
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (message.term == RaftOf(node).current_term() && MustAccept(node, message)) {
+      lag_.Received(message);
+    }
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     for (const raft::Event& event : effects.events) {
       if (event.reason == raft::Event::Reason::kStalledDisk && HasStoredAllCommitted(node) &&
-          !has_lagging_follower_) {
+          !had_lagging_follower_) {
         Fail<kAtWrite>("disk-stall", node,
                        "stepped down for its disk, but no quorum has stored more");
       }
     }
     if (effects.write.has_value()) {
-      storing_.emplace_back(effects.write->id, RaftOf(node).now());
+      lag_.Wrote(*effects.write, RaftOf(node).now());
     }
   }
 
   void BeforeInput(const SimNode& node, Instant) override {
     const raft::Node& raft = RaftOf(node);
+    lag_.EnterTerm(raft.current_term());
     if (raft.role() == Role::kLeader) {
-      has_lagging_follower_ = std::ranges::any_of(raft.peers(), [&raft](const auto& peer) {
-        return peer.second.match_index() < raft.commit_index();
-      });
+      had_lagging_follower_ =
+          std::ranges::any_of(raft.membership().membership.members, [&](const auto& each) {
+            return each.first != node.id() &&
+                   lag_.AcknowledgedBy(each.first) < judge_.canonical().last_index();
+          });
     }
   }
 
-  void LogReported(const SimNode&, WriteId last) override {
-    while (!storing_.empty() && storing_.front().first <= last) {
-      storing_.pop_front();
-    }
-  }
+  void LogReported(const SimNode&, WriteId last) override { lag_.Reported(last); }
 
   void TimerHandled(const SimNode& node) override {
     if (RaftOf(node).role() == Role::kLeader && IsStalled(node) && KnowsOfUnstoredCommit(node) &&
         HasLiveSuccessor(RaftOf(node))) {
       Fail<kAtWrite>("disk-stall", node, "still leads after its disk stalled for ",
-                     (RaftOf(node).now() - storing_.front().second).ns / 1000,
+                     (RaftOf(node).now() - *lag_.storing_since()).ns / 1000,
                      " us, but must step down because the others commit without it");
     }
   }
@@ -228,20 +234,20 @@ class StalledLogChecker : public Checker {
  private:
   bool HasStoredAllCommitted(const SimNode& node) const {
     return HasReference(node) && !judge_.promises_are_void() &&
-           RaftOf(node).durable_index() >= judge_.canonical().last_index();
+           judge_.HoldsAllCommitted(node.id()) &&
+           lag_.first_unstored() > judge_.canonical().last_index();
   }
-  static bool KnowsOfUnstoredCommit(const SimNode& node) {
-    const raft::Node& raft = RaftOf(node);
-    return std::max(raft.commit_index(), raft.leader_commit().value_or(Index())) >
-           raft.durable_index();
+  bool KnowsOfUnstoredCommit(const SimNode& node) const {
+    return lag_.KnowsOfUnstoredCommit(RaftOf(node).membership().membership);
   }
   bool IsStalled(const SimNode& node) const {
-    return !storing_.empty() && std::max(RaftOf(node).now(), node.LocalTime()) >=
-                                    storing_.front().second + node.config().raft.disk_stall_timeout;
+    return lag_.storing_since() &&
+           std::max(RaftOf(node).now(), node.LocalTime()) >=
+               *lag_.storing_since() + node.config().raft.disk_stall_timeout;
   }
 
-  std::deque<std::pair<WriteId, Instant>> storing_;
-  bool has_lagging_follower_ = false;    // when it last led
+  DiskLag lag_;
+  bool had_lagging_follower_ = false;    // when it last led
   std::map<RequestId, bool> met_stall_;  // pending requests, and whether each must be refused
 };
 
