@@ -40,6 +40,7 @@ class Focus {
                                                     &Focus::ContendedLocks,
                                                     &Focus::ReplacedPromotion,
                                                     &Focus::ForgottenRenewals,
+                                                    &Focus::RenewalsWithoutEntries,
                                                     &Focus::AbandonedLeases,
                                                     &Focus::AllDisksPause};
     if (random_.Child(1).Chance(1, 16)) {
@@ -361,16 +362,37 @@ class Focus {
     }
   }
 
+  // Leases live on keep-alives alone for longer than their TTL. Then a member that has missed them is elected, or all
+  // members forget them.
+  void RenewalsWithoutEntries() {
+    CalmNetwork();
+    settings_.session_permille = 0;
+    settings_.renewal_window_us = 300'000'000;
+    settings_.heartbeat_interval_us = timeout_ / 4;
+    settings_.fault_phase_us = std::max<std::int64_t>(40 * timeout_, 10'000'000);
+    const std::int64_t half = settings_.fault_phase_us / timeout_ / 2;
+    Load({Action::kHeldLease}, 16, 3, 6);
+    if (random_.Chance(2, 3)) {
+      plan_.Add(kIsolate, 8 * timeout_, AnyNode(), (half - 8) * timeout_ + timeout_ / 2);
+      plan_.Add(kCrash, half * timeout_, kCurrentLeader, 6 * timeout_);
+    } else {
+      Load({Action::kPut}, 2, half - 1, half);  // records the cluster time
+      plan_.Add(kCrashAll, half * timeout_, 1, timeout_);
+    }
+  }
+
   // The same failure recurs more often than a TTL, with calm periods in between.
   void AbandonedLeases() {
     stays_idle_ = true;
     CalmNetwork();
     const FaultKind kind = AnyOf({kCrashAll, kTransfer, kIsolate, kPause});
-    const std::int64_t period_us = 6 * timeout_ + (kind == kCrashAll ? 5'000'000 : 1'000'000);
+    const std::int64_t terms = Pick(random_, {4, 16});
+    const std::int64_t period_us =
+        (6 * timeout_ + (kind == kCrashAll ? 5'000'000 : 1'000'000)) * 16 / terms;
     settings_.session_permille = 0;
     settings_.renewal_window_us = Pick(random_, {1'000'000, 300'000'000});
     settings_.heartbeat_interval_us = timeout_ / 4;
-    settings_.fault_phase_us = 16 * period_us;
+    settings_.fault_phase_us = terms * period_us;
     Load({Action::kHeldLease}, 6, 3, 6);
     for (std::int64_t at_us = period_us; at_us < settings_.fault_phase_us; at_us += period_us) {
       const std::uint64_t node = kind == kTransfer   ? AnyNode()

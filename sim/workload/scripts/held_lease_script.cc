@@ -51,9 +51,21 @@ class Holder {
         ReadRemainingTime();
       }
     }
+    if (request_.id() != 0 && user_.OneIn(4) &&
+        user_.world.scheduler.now() + ttl < SimTime() + phase) {
+      RenewLate(ttl);
+    }
   }
 
  private:
+  // The keep-alive races with the entry that ends the lease.
+  void RenewLate(Duration ttl) {
+    user_.process.Sleep(ttl + user_.DrawTime(Milliseconds(200)));
+    if (user_.has_faults()) {
+      Renew();
+    }
+  }
+
   void Renew() {
     if (stream_ == nullptr || user_.OneIn(4)) {
       member_ = user_.DrawMember();
