@@ -14,8 +14,9 @@
 namespace lockstep::server {
 namespace {
 
-// The link's thread writes anything larger, because the caller runs the Raft core.
-constexpr std::uint64_t kInlineWriteBytesMax = 256 << 10;
+// The link's thread writes anything larger, because the caller runs the Raft core. A smaller write takes about as long
+// as waking that thread.
+constexpr std::uint64_t kInlineWriteBytesMax = 16 << 10;
 
 // The pings of a kSequence link, in election timeouts. The kMessages link detects a dead peer for both, so they are
 // rare, but still keep the peer's port from sending its own. A ping queues behind large messages, and a saturated
