@@ -47,6 +47,7 @@ struct Request {
   bool is_buffered = false;
   // If not empty, this replaces the content of a kv::Transact body, so that a driver can check, encode and free the
   // transaction on another thread. It is kv::EncodeCommand() of `credentials` and a command that has passed Check().
+  // The replica refuses it if it needs a higher cluster version.
   Bytes encoded = {};
 };
 

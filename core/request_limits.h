@@ -67,7 +67,7 @@ struct Limits {
   std::uint64_t pending_requests_max = 10'000;  // accepted and not answered
 };
 
-// The largest request that fits the log, whatever its parts are (kv::kCommandBytesMax).
+// Leaves 1 MiB of kv::kCommandBytesMax for the encoding. A request that needs more is refused.
 inline constexpr std::uint64_t kRequestBytesMaxMax = 15 << 20;
 
 // Empty if requests within the limits can work, else which limit is too high, and the highest that

@@ -152,7 +152,7 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
     Administer(std::move(request), now, is_confirmed);
   } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
              (request.waits_for_leader && node_.is_transferring()) ||
-             ((HoldsWrites() || (IsLogFull() && lets_renewals_pass_)) &&
+             ((HoldsWrites() || IsLogFull()) &&
               std::holds_alternative<kv::Transact>(request.body))) {
     held_.Hold(std::move(request), requests_);
   } else {
@@ -183,12 +183,10 @@ void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) 
 }
 
 Bytes Replica::Impl::EncodeForCluster(Request& request) const {
-  if (!request.encoded.empty() && machine_.rules() >= raft::kRulesWithCompressedValues) {
+  if (!request.encoded.empty()) {
     return request.encoded;
   }
-  kv::Command command = request.encoded.empty()
-                            ? TakeCommand(request)
-                            : kv::DecodeCommand(std::exchange(request.encoded, {})).value();
+  kv::Command command = TakeCommand(request);
   // Drop the fields that the cluster version does not support.
   if (auto* transact = std::get_if<kv::Transact>(&command);
       transact != nullptr && machine_.rules() < raft::kRulesWithCompressedValues) {

@@ -109,6 +109,20 @@ TEST_F(ForwardingTest, ADuplicatedCommandIsProposedOnce) {
   EXPECT_EQ(VersionOf("k"), 1u);
 }
 
+TEST_F(ForwardingTest, AnEncodedCommandThatExceedsAnEntryIsRefused) {
+  const RequestId id{1'000'000};
+  Replica& follower = replicas_.replica(follower_);
+  follower.Submit(
+      {.id = id,
+       .body = kv::Transact(),
+       .forwards = true,
+       .encoded = kv::EncodeCommand(PutCommand("k", std::string(kv::kCommandBytesMax, 'v')))},
+      follower.node().now());
+  replicas_.Run(Milliseconds(300));
+  ASSERT_NE(replicas_.FindReply<Refusal>(id), nullptr);
+  EXPECT_EQ(replicas_.FindReply<Refusal>(id)->kind, RefusalKind::kInvalid);
+}
+
 TEST_F(ForwardingTest, ACommandWaitsForALeader) {
   // The leader is isolated, and the others elect a new one.
   replicas_.Isolate(leader_);
