@@ -2,8 +2,10 @@
 
 #include <pthread.h>
 
+#include <algorithm>
 #include <chrono>
 #include <future>
+#include <span>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -86,12 +88,20 @@ void Port::Stop(Duration grace) {
   if (!slow_thread_.joinable()) {
     return;
   }
-  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+  // The first loop ends last, because it runs the tasks of Run() for the connections of all loops.
+  const auto begin = std::chrono::steady_clock::now();
+  PortLoop& first = *state_->loops.front();
+  const auto others = std::span(state_->loops).subspan(1);
+  first.Drain();
+  for (const std::unique_ptr<PortLoop>& loop : others) {
     loop->Stop(grace);
   }
-  for (const std::unique_ptr<PortLoop>& loop : state_->loops) {
+  for (const std::unique_ptr<PortLoop>& loop : others) {
     loop->Join();
   }
+  const std::chrono::nanoseconds spent = std::chrono::steady_clock::now() - begin;
+  first.Stop(std::max(grace - Duration{spent.count()}, Duration()));
+  first.Join();
   state_->slow_calls.Close();
   slow_thread_.join();
 }

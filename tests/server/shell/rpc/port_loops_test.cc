@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <future>
 #include <memory>
 #include <string>
 #include <thread>
@@ -111,6 +112,24 @@ TEST_F(PortLoopsTest, EachLoopServesAndDrainsItsConnections) {
   }
   drain.join();
   EXPECT_GT(port_->traffic().received_bytes, clients.size() * 24);
+}
+
+TEST_F(PortLoopsTest, TasksRunUntilEveryLoopHasStopped) {
+  Start();
+  const SocketClient* const last = ConnectToEachLoop().back();
+  std::thread stop([this] { port_->Stop(Seconds(20)); });
+  for (SocketClient& client : clients_) {
+    if (&client != last) {
+      EXPECT_TRUE(client.WaitFor([&] { return client.http2().received_goaway(); }));
+      client.Flush();
+    }
+  }
+  std::this_thread::sleep_for(std::chrono::milliseconds(200));  // the first loop is drained
+  const auto has_run = std::make_shared<std::promise<void>>();
+  port_->Run([has_run] { has_run->set_value(); });
+  EXPECT_EQ(has_run->get_future().wait_for(std::chrono::seconds(10)), std::future_status::ready);
+  clients_.clear();
+  stop.join();
 }
 
 TEST_F(PortLoopsTest, ConcurrentClientsGetTheirOwnSlowResponses) {
