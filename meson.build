@@ -37,6 +37,14 @@ if cpp.get_id() == 'clang' and get_option('buildtype') == 'debug' and get_option
   add_project_arguments('-fsanitize-address-outline-instrumentation', language : 'cpp')
 endif
 
+# For scripts/optimize-server.
+if get_option('b_pgo') == 'generate'
+  add_project_link_arguments('-Wl,--undefined=__gcov_dump', language : 'cpp')
+elif get_option('b_pgo') == 'use'
+  # Without this, gcc optimizes for size whatever the training has not run, such as a restore.
+  add_project_arguments('-fprofile-partial-training', '-Wno-missing-profile', language : 'cpp')
+endif
+
 if get_option('fuzzers')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'cpp')
   if cpp.version().version_compare('<15')

@@ -40,7 +40,7 @@ jobs:
           sed -i 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/debian.sources
           apt-get update
           DEBIAN_FRONTEND=noninteractive apt-get upgrade -y
-      - run: scripts/package --archive --wheel --dir packages
+      - run: scripts/package --archive --wheel --optimize --dir packages
       - uses: actions/upload-artifact@v4
         with:
           name: archive-and-wheel
@@ -88,7 +88,7 @@ jobs:
         with:
           persist-credentials: false
       - run: scripts/setup && apt-get install -y --no-install-recommends dpkg-dev
-      - run: scripts/package --dir packages
+      - run: scripts/package --optimize --dir packages
       - uses: actions/upload-artifact@v4
         with:
           name: debian-${{ matrix.release }}

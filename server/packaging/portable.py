@@ -115,21 +115,22 @@ def add_manual(directory: Path) -> None:
         page.write_text(text, 'utf-8')
 
 
-def bundle(build: Path, tree: Path) -> int:
+def bundle(build: Path, server: Path | None, tree: Path) -> int:
     """Creates the tree of both formats. Returns the minor version of the oldest glibc that runs it."""
     for name in PROGRAMS:
         if not (build / name).is_file():
             raise PackagingError(f'{build} has no {name}: build it, or omit --from-build')
     for name in 'bin', LIBRARIES:
         (tree / name).mkdir(parents=True)
-    libraries = libraries_of([build / name for name in PROGRAMS])
+    sources = [server or build / PROGRAMS[0], *(build / name for name in PROGRAMS[1:])]
+    libraries = libraries_of(sources)
     copies = [shutil.copyfile(library, tree / LIBRARIES / library.name) for library in libraries]
     for copy in copies:
         if run('patchelf', '--print-rpath', copy).strip():
             run('patchelf', '--remove-rpath', copy)
     programs = [tree / 'bin' / Path(name).name for name in PROGRAMS]
-    for name, program in zip(PROGRAMS, programs):
-        run('strip', '--strip-unneeded', '-o', program, build / name)
+    for source, program in zip(sources, programs):
+        run('strip', '--strip-unneeded', '-o', program, source)
         # Unlike RUNPATH, RPATH also applies to the libraries' libraries, and precedes a user's LD_LIBRARY_PATH.
         run('patchelf', '--force-rpath', '--set-rpath', f'$ORIGIN/../{LIBRARIES}', program)
     glibc = lower_glibc_requirement(programs + copies, tree / LIBRARIES)
@@ -195,13 +196,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--archive', action='store_true')
     parser.add_argument('--wheel', action='store_true')
+    parser.add_argument('--server', type=Path, help="a lockstepd to take in place of the build's")
     parser.add_argument('build', type=Path)
     parser.add_argument('out', type=Path)
     options = parser.parse_args()
     os.umask(0o022)
     with work_directory(options.out) as work:
         tree = work / 'tree'
-        glibc = bundle(options.build, tree)
+        glibc = bundle(options.build, options.server, tree)
         version = run(options.build / PROGRAMS[0], '--version').split()[1]
         print(f'package: the programs need glibc 2.{glibc} or later')
         packages = [make_archive(tree, work, version)] if options.archive else []

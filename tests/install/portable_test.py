@@ -134,6 +134,17 @@ def test_incomplete_build_leaves_no_package(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+def test_an_optimized_server_replaces_that_of_the_build(build_dir, tmp_path):
+    require('patchelf')
+    stand_in = build_dir / 'server/lockstepctl'
+    run(sys.executable, ROOT / 'server/packaging/portable.py', '--archive', '--server', stand_in, build_dir, tmp_path,
+        timeout=900)
+    archive, = tmp_path.glob('*.tar.gz')
+    run('tar', '-xzf', archive, '-C', tmp_path, '--strip-components', '1')
+    assert run(tmp_path / 'bin/lockstepd', '--version').stdout == run(stand_in, '--version').stdout
+    shutil.rmtree(tmp_path)
+
+
 def test_manual_has_no_dead_links(prefix):
     links = [page.parent / link for page in prefix.glob('share/doc/lockstep/**/*.md')
              for link in re.findall(r'\]\((\.\./[^)#]*)', page.read_text())]

@@ -48,6 +48,9 @@
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
 
+// Null unless gcc has instrumented the program, as for scripts/optimize-server.
+extern "C" [[gnu::weak]] void WriteProfile() asm("__gcov_dump");
+
 namespace lockstep::server {
 namespace {
 
@@ -121,6 +124,9 @@ int Code(ExitCode code) { return static_cast<int>(code); }
 // Exits without running destructors, since detached threads may still run. A stalled reader cannot block it.
 [[noreturn]] void Exit(int code, Output* output) {
   output->Flush();
+  if (WriteProfile != nullptr) {
+    WriteProfile();
+  }
   std::_Exit(code);
 }
 
