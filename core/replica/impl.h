@@ -102,7 +102,11 @@ class Replica::Impl {
     if (raft::IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
         if (forwarding_.RecordIfNew(message.from, *forward, message.term)) {
+          const Index last = node_.log().last_index();
           ProposeForwarded({message.from, *forward}, now);
+          if (node_.log().last_index() > last) {
+            return;  // as in Submit()
+          }
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
         if (forwarding_.EndsLeaseCall(*reply)) {
@@ -146,7 +150,7 @@ class Replica::Impl {
 
   void EndWatch(WatchStreamId stream) { watches_.End(stream); }
 
-  void Submit(Request request, Instant now);
+  void Submit(Request&& request, Instant now);
 
   void Cancel(RequestId id, Instant now) {
     node_.TimeIs(now);
@@ -425,14 +429,14 @@ class Replica::Impl {
   // ---- Requests (impl_requests.cc)
 
   // `is_confirmed` means that the applied state was current at some moment since the request arrived.
-  void RouteRequest(Request request, Instant now, bool is_confirmed = false);
+  void RouteRequest(Request&& request, Instant now, bool is_confirmed = false);
   // `lease_expiry` is the leader's for Read::lease.
-  void SubmitRead(Request request, Instant now, ClusterTime lease_expiry = {});
+  void SubmitRead(Request&& request, Instant now, ClusterTime lease_expiry = {});
   // Authorizes and starts a membership change or leadership transfer. Neither is authorized when an entry is applied.
   void Administer(Request request, Instant now, bool is_confirmed);
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
   // cannot fill the log.
-  void AdmitCommand(Request request, Instant now, bool is_confirmed);
+  void AdmitCommand(Request&& request, Instant now, bool is_confirmed);
   // Returns the request's command, without the fields that the cluster version lacks. The request stays valid.
   Bytes EncodeForCluster(Request& request) const;
   // In these two, `command` is a view of `payload`.

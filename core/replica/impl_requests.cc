@@ -81,7 +81,7 @@ void SetCommand(Request& request, kv::Command command) {
 
 }  // namespace
 
-void Replica::Impl::Submit(Request request, Instant now) {
+void Replica::Impl::Submit(Request&& request, Instant now) {
   CORE_ASSERT(!requests_.IsPending(request.id));
   node_.TimeIs(now);
   std::string problem =
@@ -117,7 +117,7 @@ void Replica::Impl::Submit(Request request, Instant now) {
 }
 
 // A read barrier holds a request until a linearizable read could be served. It then returns here with `is_confirmed`.
-void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed) {
+void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirmed) {
   if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
     const bool is_behind =
@@ -163,7 +163,7 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
 // After a restart, a local read needs the log to be replayed up to the state that was served before. EndsAt() returns
 // that index if it is known to be committed and is not applied yet. With nullopt, the read needs the leader's
 // confirmation.
-void Replica::Impl::SubmitRead(Request request, Instant now, ClusterTime lease_expiry) {
+void Replica::Impl::SubmitRead(Request&& request, Instant now, ClusterTime lease_expiry) {
   reads_.Submit(std::move(request), node_,
                 MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()), now,
                 requests_, lease_expiry);
@@ -206,7 +206,7 @@ Bytes Replica::Impl::EncodeForCluster(Request& request) const {
   return payload;
 }
 
-void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed) {
+void Replica::Impl::AdmitCommand(Request&& request, Instant now, bool is_confirmed) {
   const Bytes payload = EncodeForCluster(request);
   kv::CommandView command;
   if (!kv::ReadCommand(payload, command)) {
