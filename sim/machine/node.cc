@@ -248,7 +248,8 @@ void SimNode::DowngradeFiles() {
   if (files.ok() &&
       storage::LowerNodeFiles(*std::move(files), BeganWithFirstRelease()  ? storage::Release::k01
                                                  : settings_.upgrade == 3 ? storage::Release::k02
-                                                                          : storage::Release::k03)
+                                                 : settings_.upgrade == 4 ? storage::Release::k03
+                                                                          : storage::Release::k04)
           .ok()) {
     world_.probes.Count(Probe::kOldFormatFilesFound);
     Notify(&NodeListener::FilesDowngraded);

@@ -427,13 +427,16 @@ absl::Status StateStore::Impl::Lower(Release release) {
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   const Format& format = release == Release::k01   ? StateFormat3()
                          : release == Release::k02 ? StateFormat6()
-                                                   : StateFormat7();
+                         : release == Release::k03 ? StateFormat7()
+                                                   : StateFormat8();
   if (format_->version <= format.version) {
     return absl::OkStatus();
   }
-  if (release == Release::k03 && stored_.membership.membership.rules > raft::kRulesOfRelease03) {
+  if (release >= Release::k03 &&
+      stored_.membership.membership.rules >
+          (release == Release::k03 ? raft::kRulesOfRelease03 : raft::kRulesOfRelease04)) {
     return absl::FailedPreconditionError(writer_->path() +
-                                         ": the cluster version is too high for release 0.3");
+                                         ": the cluster version is too high for that release");
   }
   written_ = true;
   LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
@@ -450,7 +453,7 @@ absl::Status StateStore::Impl::TryLower(const Format& format) {
     LOCKSTEP_RETURN_IF_ERROR(MigrateTables(*writer_, vfs_, *format_, &rows).status());
   }
   const bool has_blocks = &format == &StateFormat6();
-  if (&format != &StateFormat7()) {
+  if (format.version < StateFormat7().version) {
     LOCKSTEP_RETURN_IF_ERROR(has_blocks ? DowngradeTablesTo6(*writer_, vfs_)
                                         : DowngradeTablesTo3(*writer_));
   }

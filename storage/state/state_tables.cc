@@ -33,6 +33,13 @@ std::uint64_t ChecksumOf(const StoredSummary& stored, std::string_view membershi
       .value();
 }
 
+Format WithSameTables(const Format& older, std::uint64_t version) {
+  Format next = older;
+  next.version = version;
+  next.older = &older;
+  return next;
+}
+
 }  // namespace
 
 const char kGoneRowsColumns[] =
@@ -76,13 +83,14 @@ const Format& StateFormat7() {
   return format;
 }
 
+const Format& StateFormat8() {
+  static const Format format = WithSameTables(StateFormat7(), 8);
+  return format;
+}
+
+// Release 0.4 would take a membership of a higher cluster version for corruption, and begin a repair.
 const Format& StateFormat() {
-  static const Format format = [] {
-    Format next = StateFormat7();
-    next.version = kStateFormatVersion;
-    next.older = &StateFormat7();
-    return next;
-  }();
+  static const Format format = WithSameTables(StateFormat8(), kStateFormatVersion);
   return format;
 }
 

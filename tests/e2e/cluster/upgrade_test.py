@@ -45,16 +45,18 @@ def switch_release(member, writer, roll_back_to=None):
     member.start(programs=roll_back_to).wait_value(f'w-{last}', str(last))
 
 
-def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_version):
+def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_programs, old_version):
     old_format = re.findall(r'state\.db (\d+)', old_version)[0]
     with verified_writes(cluster) as writer:
         for member in cluster:
             switch_release(member, writer)
-            assert f'event=format-raised file=state.db from={old_format} to=8' in member.log()
+            assert f'event=format-raised file=state.db from={old_format} to=9' in member.log()
         time.sleep(2)  # a log entry raises the cluster version
     member = cluster[1]
     member.stop()
-    assert 'the cluster is at version 6' in member.ctl('downgrade', '--data-dir', member.data_dir, code=4).stderr
+    assert 'the cluster is at version 7' in member.ctl('downgrade', '--data-dir', member.data_dir, code=4).stderr
+    member.run(programs=old_programs, code=3)
+    assert not (member.data_dir / 'join').exists(), 'the old release took the files for corrupt'
     member.start().wait_value('w-0', '0')
 
 

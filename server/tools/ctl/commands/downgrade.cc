@@ -91,7 +91,8 @@ class DowngradeCommand final : public Command {
     {
       LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
       if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease04) {
-        return "0.4";  // it has the same file formats
+        LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k04));
+        return "0.4";
       }
       if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease03) {
         LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k03));
