@@ -149,6 +149,10 @@ void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine&
                      : raft::LeaseReply{.time_to_live = row->time_to_live,
                                         .revision = machine.revision(),
                                         .expiry = table.ExpiryOf(*row)};
+  if (call.is_query) {
+    const ClusterTime expiry = std::max(call.reply->expiry, now);
+    call.reply->time_to_live = {static_cast<std::int64_t>(expiry.value - now.value)};
+  }
   leading.decided.push_back({.call = std::move(call), .time = now});
 }
 

@@ -196,8 +196,8 @@ struct Forward {
 
 // The result of a keep-alive that a quorum has confirmed in memory, or of a query.
 struct LeaseReply {
-  std::uint8_t error = 0;  // a kv::CommandError; 0: none
-  Duration time_to_live = {};
+  std::uint8_t error = 0;      // a kv::CommandError; 0: none
+  Duration time_to_live = {};  // for a query, what remains of it by the leader's clock
   Revision revision = {};
   ClusterTime expiry = {};
 

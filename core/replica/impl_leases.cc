@@ -1,6 +1,7 @@
 // Takes keep-alives and reads of a lease to the leader's LeaseAuthority, and its replies back to the clients.
 
 #include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -48,6 +49,10 @@ void Replica::Impl::HandleLeaseReply(const raft::ForwardReply& reply) {
 
 void Replica::Impl::FinishLeaseCall(Request request, const raft::LeaseReply& reply) {
   if (std::holds_alternative<Read>(request.body)) {
+    clock_.LeaderReports(
+        {reply.expiry.value -
+         std::min(reply.expiry.value, static_cast<std::uint64_t>(reply.time_to_live.ns))},
+        node_);
     SubmitRead(std::move(request), node_.now(), reply.expiry);
   } else if (reply.error != 0) {
     requests_.Respond(request.id, kv::CommandResult(static_cast<kv::CommandError>(reply.error)));

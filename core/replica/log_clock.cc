@@ -71,7 +71,18 @@ Duration LogClock::Interval(const raft::Node& node, const kv::Machine& machine) 
   return std::max(interval, kTickInterval);
 }
 
+void LogClock::LeaderReports(ClusterTime time, const raft::Node& node) {
+  if (node.role() != raft::Role::kLeader && time > node.cluster_time()) {
+    reported_ = {node.current_term(), time};
+    reported_at_ = node.now();
+  }
+}
+
 ClusterTime LogClock::Now(const raft::Node& node) const {
+  if (reported_.term == node.current_term() && reported_.time > node.cluster_time()) {
+    return {reported_.time.value +
+            static_cast<std::uint64_t>(std::max(node.now() - reported_at_, Duration()).ns)};
+  }
   const bool is_new = known_ != node.cluster_time() || written_ != node.log().last();
   const Duration elapsed = is_new ? Duration() : std::max(node.now() - known_at_, Duration());
   return {node.cluster_time().value + static_cast<std::uint64_t>(elapsed.ns)};

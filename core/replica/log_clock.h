@@ -34,6 +34,8 @@ class LogClock {
   // Records that the tick's proposal was refused. It is retried after `pause`.
   void Refused(Instant now, Duration pause) { retry_at_ = now + pause; }
 
+  // The leader's clock has shown `time`. A member that is catching up learns it from neither entries nor heartbeats.
+  void LeaderReports(ClusterTime time, const raft::Node& node);
   // Estimates cluster time: the latest that the node knows, plus the local time since NextTick() first saw that.
   ClusterTime Now(const raft::Node& node) const;
 
@@ -49,6 +51,8 @@ class LogClock {
   raft::LogPosition written_;   // the log's last entry at the last NextTick()
   Instant written_at_;          // when NextTick() first saw that entry
   Instant expiry_at_;           // of the first session or token, by the local clock
+  raft::ClockReading reported_;
+  Instant reported_at_;
   // The earliest times for the next expiry tick, and for any tick.
   Instant next_expiry_tick_;
   Instant retry_at_;

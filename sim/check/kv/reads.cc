@@ -78,6 +78,15 @@ class ReadChecker : public Checker {
     reads_.clear();
     known_ = KnownBy(node);
     known_at_ = RaftOf(node).now();
+    reported_ = {};
+  }
+
+  void MessageArrives(const SimNode&, const raft::Message& message) override {
+    if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
+        reply != nullptr && reply->lease && reply->lease->error == 0) {
+      const auto left = static_cast<std::uint64_t>(reply->lease->time_to_live.ns);
+      reported_ = std::max(reported_, ClusterTime{reply->lease->expiry.value - left});
+    }
   }
 
   void RequestArrives(const SimNode& node, const Request& request) override {
@@ -283,7 +292,10 @@ class ReadChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const std::uint64_t time =
         known_.second.value + static_cast<std::uint64_t>((raft.now() - known_at_).ns);
-    if (KnownBy(node) == known_ && raft.log().last_index() != Index() && now.value != time) {
+    // The leader's response about a lease may have brought a later time, which leases.cc checks.
+    const bool may_differ = reported_ > known_.second && now > known_.second;
+    if (KnownBy(node) == known_ && raft.log().last_index() != Index() && now.value != time &&
+        !may_differ) {
       FailResult(node, result, " with cluster time ", now, " ns, but its leader and clock give ",
                  time, " ns");
     }
@@ -323,6 +335,7 @@ class ReadChecker : public Checker {
   bool is_batch_ = false;
   std::pair<raft::LogPosition, ClusterTime> known_;  // before the step
   Instant known_at_;
+  ClusterTime reported_;  // the latest time in a response about a lease
 };
 
 // Until a restarted node has applied as much as before, it serves no read or watch, and reports that it is replaying.

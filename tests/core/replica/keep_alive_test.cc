@@ -205,6 +205,27 @@ TEST_F(KeepAliveTest, AFollowerThatMissedARenewalReportsTheRemainingTime) {
   EXPECT_GE(result->leases.at(0).ends.value - result->now.value, 19'000'000'000U);
 }
 
+TEST_F(KeepAliveTest, AFollowerThatCatchesUpReportsTheRemainingTime) {
+  Grant(60);
+  replicas_.Run(Seconds(1));
+  const auto has_entries = [this](const raft::Message& message) {
+    const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+    return message.to.value == follower_ && append != nullptr && !append->entries.empty();
+  };
+  // The follower misses the entries of a new term, and so cannot use that term's clock.
+  replicas_.Drop(has_entries);
+  Send(leader_, TransferLeadership{{third_}});
+  replicas_.Run(Seconds(29));
+  ASSERT_EQ(replicas_.Leader(), third_);
+  const RequestId read = Send(follower_, Read{.keys = {}, .lease = kLease});
+  replicas_.Run(Milliseconds(10));
+  replicas_.Drop([](const raft::Message&) { return false; });
+  replicas_.Run(Seconds(3));
+  const auto* const result = replicas_.FindReply<ReadResult>(read);
+  ASSERT_NE(result, nullptr);
+  EXPECT_LE(result->leases.at(0).ends.value - result->now.value, 31'000'000'000U);
+}
+
 TEST_F(KeepAliveTest, ARenewalDuringAnExpiryDoesNotSucceed) {
   Grant(2);
   replicas_.Run(Milliseconds(1900));
