@@ -5,6 +5,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -79,7 +80,8 @@ absl::Status ServeLeases(CallPtr& call, const pb::LeaseLeasesRequest&) {
 
 }  // namespace
 
-// A LeaseKeepAlive stream. Responses are sent in request order.
+// A LeaseKeepAlive stream. Responses are sent in request order, except that one lease which waits for a stalled disk
+// must not cost the client its other leases.
 class LeaseService::KeepAlive final : public rpc::Exchange {
  public:
   KeepAlive(LeaseService* service, rpc::Client* client)
@@ -175,13 +177,24 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       return;
     }
     renewal->is_done = true;
+    last_done_ = std::max(last_done_, renewal->deadline);
     SendReadyResponses();
   }
 
   void SendReadyResponses() {
-    while (!has_ended_ && !in_flight_.empty() && in_flight_.front()->is_done) {
-      SendResponse(*in_flight_.front());
-      in_flight_.pop_front();
+    const Duration patience = service_.node_.settings->replica().raft.election_timeout / 2;
+    std::set<std::int64_t> overtaken;  // the responses for one lease keep their order
+    for (auto each = in_flight_.begin(); each != in_flight_.end() && !has_ended_;) {
+      const Renewal& renewal = **each;
+      if (renewal.is_done && !overtaken.contains(renewal.id)) {
+        SendResponse(renewal);
+        each = in_flight_.erase(each);
+      } else if (renewal.deadline + patience <= last_done_ || overtaken.contains(renewal.id)) {
+        overtaken.insert(renewal.id);
+        ++each;
+      } else {
+        break;
+      }
     }
     RenewWaiting();
     if (is_half_closed_ && in_flight_.empty()) {
@@ -221,6 +234,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   // Many streams carry a single renewal, and even an empty std::deque allocates.
   std::list<std::int64_t> waiting_;  // lease IDs not yet submitted
   std::list<std::shared_ptr<Renewal>> in_flight_;
+  Instant last_done_;  // the deadline of the latest request that is done
   bool is_half_closed_ = false;
   bool has_ended_ = false;
 };

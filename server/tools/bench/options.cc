@@ -44,7 +44,8 @@ void AddRun(CLI::App& app, RunArguments* a) {
   AddOption(app, "--to", "leader|all", &a->to,
             "Endpoints that receive the load: the leader, or all in turn. Writes to followers "
             "require --api etcd.");
-  app.add_flag("--fill", a->fill, "Put each key once before measuring. Required for reads.");
+  app.add_flag("--fill", a->fill,
+               "Put each key once before measuring. Required for reads and conditional updates.");
   app.add_flag(
       "--tls", a->tls.enabled,
       "Connect with TLS, verified by the system's CAs. Implied by --cacert, --cert and --key.");

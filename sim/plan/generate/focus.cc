@@ -362,22 +362,21 @@ class Focus {
     }
   }
 
-  // Leases live on keep-alives alone for longer than their TTL. Then a member that has missed them is elected, or all
+  // No entry is written while leases are renewed. Then a member that has missed those renewals is elected, or all
   // members forget them.
   void RenewalsWithoutEntries() {
     CalmNetwork();
     settings_.session_permille = 0;
     settings_.renewal_window_us = 300'000'000;
     settings_.heartbeat_interval_us = timeout_ / 4;
-    settings_.fault_phase_us = std::max<std::int64_t>(40 * timeout_, 10'000'000);
-    const std::int64_t half = settings_.fault_phase_us / timeout_ / 2;
-    Load({Action::kHeldLease}, 16, 3, 6);
+    settings_.fault_phase_us = std::max<std::int64_t>(80 * timeout_, 40'000'000);
+    Load({Action::kHeldLease}, 10, 3, 5);
     if (random_.Chance(2, 3)) {
-      plan_.Add(kIsolate, 8 * timeout_, AnyNode(), (half - 8) * timeout_ + timeout_ / 2);
-      plan_.Add(kCrash, half * timeout_, kCurrentLeader, 6 * timeout_);
+      plan_.Add(kIsolate, 6 * timeout_, AnyNode(), 8 * timeout_ + timeout_ / 2);
+      plan_.Add(kCrash, 14 * timeout_, kCurrentLeader, 6 * timeout_);
     } else {
-      Load({Action::kPut}, 2, half - 1, half);  // records the cluster time
-      plan_.Add(kCrashAll, half * timeout_, 1, timeout_);
+      Load({Action::kPut}, 2, 23, 24);  // records the cluster time
+      plan_.Add(kCrashAll, 25 * timeout_, 1, timeout_);
     }
   }
 

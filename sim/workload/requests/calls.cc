@@ -12,22 +12,21 @@ namespace {
 
 constexpr std::string_view kKeepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 
-// Responses come in the order of the requests, and the stream ends after the last.
+// Each request gets a response, and the stream ends after the last.
 void RunKeepAliveStream(User& user, ApiClient& client) {
   CallStart start = user.Begin(user.DrawMember());
   const std::unique_ptr<net::CallStream> stream = client.Open(start.member, kKeepAlivePath);
-  std::deque<std::pair<CallStart, pb::LeaseKeepAliveRequest>> sent;
+  std::deque<SentRenewal> sent;
   for (bool is_open = true; is_open || !sent.empty();) {
     if (is_open && user.OneIn(5)) {
       stream->CloseWrites();
       is_open = false;
     } else if (is_open && (sent.empty() || !user.OneIn(3))) {
       start.index = user.world.judge.reference().last_index();
-      stream->Write(sent.emplace_back(start, Generate<pb::LeaseKeepAliveRequest>(user))
-                        .second.SerializeAsString());
-    } else if (ReadRenewal(user, client, *stream, sent.front().first, sent.front().second)) {
-      sent.pop_front();
-    } else {
+      sent.push_back(
+          {start, user.world.scheduler.now(), Generate<pb::LeaseKeepAliveRequest>(user)});
+      stream->Write(sent.back().request.SerializeAsString());
+    } else if (!ReadRenewal(user, client, *stream, sent)) {
       return;
     }
   }
@@ -131,12 +130,28 @@ void CallMalformed(User& user) {
 }
 
 bool ReadRenewal(User& user, const ApiClient& client, net::CallStream& stream,
-                 const CallStart& sent, const pb::LeaseKeepAliveRequest& request) {
+                 std::deque<SentRenewal>& sent) {
   pb::LeaseKeepAliveResponse response;
   const bool has_response = User::Read(stream, user.Deadline(), &response);
   const net::CallStatus status = has_response ? net::CallStatus() : EndOf(stream);
-  client.Check(sent, status, {kKeepAlivePath, request, response, ErrorsOf(status, kKeepAlivePath)});
+  // A response may overtake the requests for other leases that have waited for long.
+  auto answered = std::ranges::find_if(sent, [&](const SentRenewal& each) {
+    return each.request.id() == response.id() ||
+           user.world.scheduler.now() - each.written < user.election_timeout() / 3;
+  });
+  if (!has_response || answered == sent.end()) {
+    answered = sent.begin();
+  }
+  client.Check(answered->start, status,
+               {kKeepAlivePath, answered->request, response, ErrorsOf(status, kKeepAlivePath)});
+  sent.erase(answered);
   return has_response;
+}
+
+bool ReadRenewal(User& user, const ApiClient& client, net::CallStream& stream,
+                 const CallStart& start, const pb::LeaseKeepAliveRequest& request) {
+  std::deque<SentRenewal> sent = {{start, start.time, request}};
+  return ReadRenewal(user, client, stream, sent);
 }
 
 }  // namespace lockstep::sim

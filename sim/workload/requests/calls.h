@@ -4,6 +4,7 @@
 #define LOCKSTEP_SIM_WORKLOAD_REQUESTS_CALLS_H_
 
 #include <cstdint>
+#include <deque>
 #include <initializer_list>
 #include <string_view>
 
@@ -31,7 +32,16 @@ void CallMalformed(User& user);
 
 // Reads and checks the response to the oldest request of a keep-alive stream. Returns false if there is none.
 bool ReadRenewal(User& user, const ApiClient& client, net::CallStream& stream,
-                 const CallStart& sent, const pb::LeaseKeepAliveRequest& request);
+                 const CallStart& start, const pb::LeaseKeepAliveRequest& request);
+
+struct SentRenewal {
+  CallStart start;
+  SimTime written;
+  pb::LeaseKeepAliveRequest request;
+};
+// The same with several requests in flight. Removes the one that the response belongs to.
+bool ReadRenewal(User& user, const ApiClient& client, net::CallStream& stream,
+                 std::deque<SentRenewal>& sent);
 
 }  // namespace lockstep::sim
 

@@ -2,6 +2,7 @@
 // when the lease expires. This script checks that keep-alives and reads go on while all disks pause.
 
 #include <algorithm>
+#include <deque>
 #include <memory>
 
 #include "absl/strings/str_cat.h"
@@ -46,23 +47,50 @@ class Holder {
     const Instant end = user_.process.Now() + user_.DrawTime(user_.OneIn(2) ? ttl : phase);
     while (request_.id() != 0 && user_.process.Now() < end && user_.has_faults()) {
       user_.process.Sleep(user_.DrawTime(user_.OneIn(2) ? ttl / 3 : user_.election_timeout()));
-      Renew();
       if (user_.OneIn(3)) {
         ReadRemainingTime();
       }
+      Renew();
     }
-    if (request_.id() != 0 && user_.OneIn(4) &&
-        user_.world.scheduler.now() + ttl < SimTime() + phase) {
+    if (request_.id() == 0) {
+      return;
+    }
+    if (user_.OneIn(3) && user_.world.scheduler.now() + ttl < SimTime() + phase) {
       RenewLate(ttl);
+    } else {
+      Observe(ttl);
     }
   }
 
  private:
-  // The keep-alive races with the entry that ends the lease.
+  // A wrong remaining time shows a forgotten or a reset TTL long before the expiry does.
+  void Observe(Duration ttl) {
+    const Instant end = user_.process.Now() + ttl;
+    while (user_.process.Now() < end && user_.has_faults()) {
+      ReadRemainingTime();
+      user_.process.Sleep(user_.DrawTime(ttl / 3));
+    }
+  }
+
+  // The keep-alive races with the entry that ends the lease. If it waits for that, it must not hold up the next one.
   void RenewLate(Duration ttl) {
     user_.process.Sleep(ttl + user_.DrawTime(Milliseconds(200)));
-    if (user_.has_faults()) {
-      Renew();
+    if (!user_.has_faults()) {
+      return;
+    }
+    const CallStart start = user_.Begin(user_.DrawMember());
+    stream_ = client_.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
+    std::deque<SentRenewal> sent;
+    const auto send = [&] {
+      sent.push_back({start, user_.world.scheduler.now(), request_});
+      stream_->Write(request_.SerializeAsString());
+    };
+    send();
+    user_.process.Sleep(user_.election_timeout() * 2);
+    request_.set_id(user_.UniqueLease());
+    send();
+    if (!ReadRenewal(user_, client_, *stream_, sent) && user_.settings().tiny_thresholds == 0) {
+      RequireNoPause(start, "a keep-alive behind that of an overdue lease");
     }
   }
 
