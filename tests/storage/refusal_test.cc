@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <string>
 
+#include "absl/strings/str_format.h"
 #include "storage/node_store.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
@@ -141,13 +142,13 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     int oldest;
     int known;
     int unreleased;
-  } kFiles[] = {{"log.db", 2, 4, 3}, {"state.db", 3, 8, 5}};
+  } kFiles[] = {{"log.db", 2, 4, 3}, {"state.db", 3, 9, 5}};
   for (const auto& [name, oldest, known, unreleased] : kFiles) {
     const auto contents = folder_.Contents();
     const std::string newer = std::to_string(known + 1);
     Execute(folder_ / name, "PRAGMA user_version = " + newer);
     ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, name,
-                  "the header is corrupt: format 0x" + newer);
+                  absl::StrFormat("the header is corrupt: format %#x", known + 1));
     Execute(folder_ / name, "UPDATE identity SET checksum = 1");  // as that of another format is
     ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "format " + newer + " is newer than " + std::to_string(known));

@@ -32,9 +32,14 @@ class RequestSchedulerTest : public ::testing::Test {
 
   void Add(int count, std::uint64_t client, const RequestBody& body, std::size_t bytes = 0,
            Instant deadline = Instant::Never()) {
+    const auto* const transact = std::get_if<kv::Transact>(&body);
+    const bool is_swap = transact != nullptr && *transact == std::get<kv::Transact>(Swap());
     for (int i = 0; i < count; ++i) {
-      Dispatcher::ClientRequest request{
-          .body = body, .deadline = deadline, .client = client, .bytes = bytes};
+      Dispatcher::ClientRequest request{.body = body,
+                                        .deadline = deadline,
+                                        .client = client,
+                                        .bytes = bytes,
+                                        .returns_values = is_swap};
       if (scheduler().CanStart(request)) {
         started_.push_back(scheduler().Start(request, {}));
       } else {
