@@ -78,14 +78,14 @@ class ReadChecker : public Checker {
     reads_.clear();
     known_ = KnownBy(node);
     known_at_ = RaftOf(node).now();
-    reported_ = {};
+    reported_.clear();
   }
 
-  void MessageArrives(const SimNode&, const raft::Message& message) override {
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
     if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
         reply != nullptr && reply->lease && reply->lease->error == 0) {
       const auto left = static_cast<std::uint64_t>(reply->lease->time_to_live.ns);
-      reported_ = std::max(reported_, ClusterTime{reply->lease->expiry.value - left});
+      reported_.insert(OffsetOf({reply->lease->expiry.value - left}, node));
     }
   }
 
@@ -256,6 +256,11 @@ class ReadChecker : public Checker {
     }
   }
 
+  // Returns how far `time` is from the node's clock now.
+  static std::uint64_t OffsetOf(ClusterTime time, const SimNode& node) {
+    return time.value - static_cast<std::uint64_t>(RaftOf(node).now().ns);
+  }
+
   // The Judge compares the node's leases and sessions with the model's.
   void CheckOtherFields(const SimNode& node, const Read& read, const ReadResult& result) const {
     // A new field of ReadResult must be checked in this file. The workloads check `auth`.
@@ -292,10 +297,10 @@ class ReadChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const std::uint64_t time =
         known_.second.value + static_cast<std::uint64_t>((raft.now() - known_at_).ns);
-    // The leader's response about a lease may have brought a later time, which leases.cc checks.
-    const bool may_differ = reported_ > known_.second && now > known_.second;
+    // The leader's response about a lease may have brought a later time.
+    const bool is_reported = reported_.contains(OffsetOf(now, node));
     if (KnownBy(node) == known_ && raft.log().last_index() != Index() && now.value != time &&
-        !may_differ) {
+        !is_reported) {
       FailResult(node, result, " with cluster time ", now, " ns, but its leader and clock give ",
                  time, " ns");
     }
@@ -335,7 +340,7 @@ class ReadChecker : public Checker {
   bool is_batch_ = false;
   std::pair<raft::LogPosition, ClusterTime> known_;  // before the step
   Instant known_at_;
-  ClusterTime reported_;  // the latest time in a response about a lease
+  std::set<std::uint64_t> reported_;  // OffsetOf() the times in responses about leases
 };
 
 // Until a restarted node has applied as much as before, it serves no read or watch, and reports that it is replaying.
