@@ -222,6 +222,7 @@ struct Status {
   // It has a leader, and is late in applying entries (core/replica/lag_tracker.h).
   bool is_lagging = false;
   std::uint64_t spilled_bytes = 0;  // of the entries on disk that only followers need
+  kv::StandbyState standby = {};
 };
 
 class Replica {

@@ -29,7 +29,7 @@ struct Request {
   Instant deadline = Instant::Never();
   std::variant<kv::OpenSession, kv::Transact, Read, raft::MembershipChange, TransferLeadership,
                kv::CloseSession, kv::Compact, kv::GrantLease, kv::RevokeLease, kv::RenewLease,
-               kv::AuthChange, kv::LogIn, kv::RenewToken, kv::SetAlarm>
+               kv::AuthChange, kv::LogIn, kv::RenewToken, kv::SetAlarm, kv::StandbyCommand>
       body;
   // If true, a follower forwards a command to the leader. Otherwise it refuses with the leader's ID.
   bool forwards = false;

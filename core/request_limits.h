@@ -92,6 +92,7 @@ std::string Check(const kv::AuthChange& request, const Limits& limits);
 std::string Check(const kv::LogIn& request, const Limits& limits);
 std::string Check(const kv::RenewToken& request, const Limits& limits);
 std::string Check(const kv::SetAlarm& request, const Limits& limits);
+std::string Check(const kv::StandbyCommand& request, const Limits& limits);
 std::string Check(const Read& request, const Limits& limits);
 
 }  // namespace lockstep

@@ -105,6 +105,14 @@ std::span<const ReasonRow> ReasonTable() {
       {ReasonOf(kRootUserMissing), Code::kFailedPrecondition, "root user does not exist"},
       {ReasonOf(kRootRoleMissing), Code::kFailedPrecondition, "root user does not have root role"},
       {ReasonOf(kInvalidAuthChange), Code::kInvalidArgument, "invalid auth management"},
+      {ReasonOf(kNotActive), Code::kUnavailable,
+       "this cluster is a standby or is fenced: see 'lockstepctl standby status'", Kind::kNotReady,
+       Cause::kNotActive},
+      // Only a member's own commands get these two.
+      {ReasonOf(kStandbyOutdated), Code::kInternal, "", Kind::kDropped, Cause::kUnspecified,
+       "the leader or the standby's state has changed"},
+      {ReasonOf(kStandbyMismatch), Code::kInternal, "", Kind::kInvalid, Cause::kUnspecified,
+       "a change does not continue the history of its key"},
       // etcd's API has no sessions.
       {ReasonOf(kUnknownSession), Code::kInternal, "", Kind::kUnknownSession, Cause::kUnspecified,
        "the session has expired or was never opened"},

@@ -54,6 +54,7 @@ enum class ErrorCause : std::uint8_t {
   kUnauthenticated = 9,
   kUnimplemented = 10,   // the server does not have the method
   kAuthNotEnabled = 11,  // of a login; never on the wire
+  kNotActive = 12,       // the cluster is a standby, or is fenced
 };
 
 struct Error {

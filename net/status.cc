@@ -68,7 +68,7 @@ std::string EncodeDetail(const Error& error) {
   detail.set_certain(error.certain);
   detail.set_leader_id(error.leader.value);
   detail.set_leader_address(error.leader_address);
-  static_assert(static_cast<int>(ErrorCause::kUnauthenticated) == v1::ErrorDetail::Cause_MAX);
+  static_assert(static_cast<int>(ErrorCause::kNotActive) == v1::ErrorDetail::Cause_MAX);
   detail.set_cause(static_cast<v1::ErrorDetail::Cause>(error.cause));
   return detail.SerializeAsString();
 }

@@ -15,6 +15,7 @@
 
 #include "core/bytes.h"
 #include "core/kv/auth_types.h"
+#include "core/kv/standby_types.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
 
@@ -245,9 +246,9 @@ struct ExpireLeases {
   friend bool operator==(const ExpireLeases&, const ExpireLeases&) = default;
 };
 
-using Command =
-    std::variant<OpenSession, Transact, CloseSession, Compact, GrantLease, RevokeLease, RenewLease,
-                 AuthChange, LogIn, RenewToken, SetAlarm, RecordRenewals, ExpireLeases>;
+using Command = std::variant<OpenSession, Transact, CloseSession, Compact, GrantLease, RevokeLease,
+                             RenewLease, AuthChange, LogIn, RenewToken, SetAlarm, RecordRenewals,
+                             ExpireLeases, StandbyCommand>;
 
 // Answers to commands. Both sides of a retry get the same one.
 struct SessionOpened {
@@ -295,6 +296,10 @@ enum class CommandError : std::uint8_t {
   kRootUserMissing,
   kRootRoleMissing,
   kInvalidAuthChange,
+  kNotActive,  // the cluster is a standby, or is fenced
+  // Of a StandbyCommand.
+  kStandbyOutdated,  // it was prepared for another term, revision or state
+  kStandbyMismatch,  // a change does not continue the history of its key; earlier revisions are applied
 };
 
 // Of the keys and values in one reply, to a transaction or a read, at most.
@@ -320,9 +325,9 @@ struct LeaseRenewed {
   friend bool operator==(const LeaseRenewed&, const LeaseRenewed&) = default;
 };
 
-using CommandResult =
-    std::variant<TransactionResult, SessionOpened, CommandError, SessionClosed, Compacted,
-                 LeaseGranted, LeaseRevoked, LeaseRenewed, AuthChanged, TokenIssued, AlarmSet>;
+using CommandResult = std::variant<TransactionResult, SessionOpened, CommandError, SessionClosed,
+                                   Compacted, LeaseGranted, LeaseRevoked, LeaseRenewed, AuthChanged,
+                                   TokenIssued, AlarmSet, StandbyChanged>;
 
 // The rows of the state (core/kv/format/tables.h), opened.
 

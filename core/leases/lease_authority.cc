@@ -76,6 +76,12 @@ void LeaseAuthority::Proceed(raft::Node& node, const kv::Machine& machine) {
   if (MayDecide(node, machine)) {
     std::deque<Expiring>& expiring = leading_->expiring;
     while (!expiring.empty() && expiring.front().index <= machine.applied_index()) {
+      // A fence or an alarm may have come before the entry.
+      for (const LeaseId lease : expiring.front().leases) {
+        if (machine.store().leases().Holds(lease)) {
+          leading_->expiries.Return(lease);
+        }
+      }
       expiring.pop_front();
     }
     DecideCalls(node, machine);  // first, since a keep-alive that has waited may save its lease
@@ -122,6 +128,9 @@ void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine&
   std::optional<kv::CommandError> error;
   if (!call.is_query && machine.auth().is_enabled()) {
     error = machine.Authorize(call.credentials).Check(kv::CommandView(kv::RenewLease{call.lease}));
+  }
+  if (!error && !machine.standby().is_active()) {
+    error = kv::CommandError::kNotActive;
   }
   if (!error && row == nullptr) {
     error = kv::CommandError::kLeaseNotFound;
@@ -207,7 +216,8 @@ void LeaseAuthority::LogIfDue(raft::Node& node, const kv::Machine& machine) {
 
 void LeaseAuthority::ExpireLeases(raft::Node& node, const kv::Machine& machine) {
   Leading& leading = *leading_;
-  if (leading.expiring.size() == kExpiryEntriesMax || node.now() < leading.retry_at) {
+  if (leading.expiring.size() == kExpiryEntriesMax || node.now() < leading.retry_at ||
+      !machine.LetsLeasesExpire()) {
     return;
   }
   // An entry that is not applied may grant or renew a lease, and keep-alives may wait behind it.
@@ -255,7 +265,8 @@ Instant LeaseAuthority::NextProposal(const raft::Node& node, const kv::Machine& 
   Instant deadline = !leading.logging               ? leading.next_logging
                      : leading.logging->is_proposed ? Instant::Never()
                                                     : node.now();
-  if (leading.is_serving && leading.expiring.size() < kExpiryEntriesMax) {
+  if (leading.is_serving && leading.expiring.size() < kExpiryEntriesMax &&
+      machine.LetsLeasesExpire()) {
     const std::optional<ClusterTime> next = leading.expiries.Next(machine.store().leases());
     if (leading.has_more_expiries) {
       deadline = node.now();

@@ -75,6 +75,8 @@ inline constexpr std::uint32_t kRulesWithCompressedValues = 6;
 inline constexpr std::uint32_t kRulesWithValueFiles = 6;
 // Keep-alives are confirmed in memory, messages carry cluster time, and only kv::ExpireLeases lets a lease expire.
 inline constexpr std::uint32_t kRulesWithRenewalsInMemory = 7;
+// A cluster can be a standby, or be fenced, and no lease expires during a CORRUPT alarm.
+inline constexpr std::uint32_t kRulesWithStandby = 7;
 
 // Bounds of what a membership may hold; larger ones are refused where they enter.
 inline constexpr std::size_t kMembersMax = 64;

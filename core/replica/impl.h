@@ -276,12 +276,13 @@ class Replica::Impl {
       const kv::History& history = machine.store().history();
       return {history.compacted(), history.erased_bytes(),
               machine.store().kept_value_bytes() + machine.hosted().saved_bytes(),
-              machine.auth().state()};
+              machine.auth().state(), machine.standby().state().mode};
     }
     Revision compacted;
     std::uint64_t erased_bytes = 0;
     std::uint64_t kept_value_bytes = 0;  // bytes written to the state that no log entry contains
     kv::AuthRow auth;
+    kv::ClusterMode mode = kv::ClusterMode::kActive;
   };
 
   Index applied() const { return machine_.applied_index(); }
@@ -297,7 +298,7 @@ class Replica::Impl {
   }
   std::uint64_t BytesBesideHistory() const {
     return machine_.store().leases().bytes() + FragmentedBytes() + machine_.session_reply_bytes() +
-           watches_.bytes();
+           watches_.bytes() + machine_.standby().staged_bytes();
   }
   // The program's part of the limit covers some fragmentation.
   std::uint64_t FragmentedBytes() const {

@@ -247,8 +247,12 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
   if (after.compacted != before_entry_.compacted) {
     reads_.Preempt(after.compacted, requests_);
   }
+  if (after.mode != before_entry_.mode && after.mode == kv::ClusterMode::kSeeding) {
+    reads_.Preempt(machine_.revision().Next(), requests_);
+  }
   // The next entries erase compacted versions, or change keys that a watch may no longer read.
-  if (after.compacted != before_entry_.compacted || after.auth != before_entry_.auth) {
+  if (after.compacted != before_entry_.compacted || after.auth != before_entry_.auth ||
+      after.mode != before_entry_.mode) {
     watches_.Proceed(machine_, node_.now());
   }
   checkpoints_.EntryApplied(

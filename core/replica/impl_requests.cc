@@ -41,6 +41,14 @@ bool NeedsNewEntries(const Request& request) {
                                read->consistency == Consistency::kLease;
 }
 
+// Returns true if the request must wait while checkpoints are behind.
+bool WritesKeys(const Request& request) {
+  const auto* standby = std::get_if<kv::StandbyCommand>(&request.body);
+  return standby == nullptr ? std::holds_alternative<kv::Transact>(request.body)
+                            : standby->action == kv::StandbyCommand::Action::kApply ||
+                                  standby->action == kv::StandbyCommand::Action::kStage;
+}
+
 // Cheap filters that return false for nearly all transactions.
 bool MaySort(const kv::TransactionView& transaction) {
   return !transaction.nested.empty() ||
@@ -152,8 +160,7 @@ void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirm
     Administer(std::move(request), now, is_confirmed);
   } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
              (request.waits_for_leader && node_.is_transferring()) ||
-             ((HoldsWrites() || IsLogFull()) &&
-              std::holds_alternative<kv::Transact>(request.body))) {
+             ((HoldsWrites() || IsLogFull()) && WritesKeys(request))) {
     held_.Hold(std::move(request), requests_);
   } else {
     AdmitCommand(std::move(request), now, is_confirmed);

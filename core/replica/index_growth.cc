@@ -6,6 +6,7 @@
 
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/leases.h"
+#include "core/kv/standby/codec.h"
 
 namespace lockstep {
 namespace {
@@ -32,6 +33,10 @@ std::uint64_t IndexGrowth::Of(const kv::CommandView& command) {
     // Only a user's state machine knows how many rows it adds.
     return transact->invocation ? kv::History::GrowthOfPut(0)
                                 : GrowthOfTransaction(transact->transaction);
+  }
+  if (const auto* standby = std::get_if<kv::StandbyCommand>(&command)) {
+    const kv::PutsSize puts = kv::SizeOfPuts(*standby);
+    return puts.count * kv::History::GrowthOfPut(0) + 2 * puts.key_bytes;
   }
   return std::holds_alternative<kv::GrantLease>(command) ? kv::Leases::kLeaseBytes : 0;
 }

@@ -168,6 +168,7 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.disk = disk_;
   status.room_left = reserve_.left();
   status.alarms = machine_.auth().alarms();
+  status.standby = machine_.standby().state();
   status.data_bytes = machine_.store().history().live_bytes();
   status.index_bytes = IndexBytes();
   status.cache_bytes = machine_.cache().bytes();

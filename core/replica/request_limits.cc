@@ -213,6 +213,8 @@ std::string Check(const kv::LogIn& request, const Limits&) {
 std::string Check(const kv::RenewToken&, const Limits&) { return {}; }
 
 std::string Check(const kv::SetAlarm&, const Limits&) { return {}; }
+// A standby must store whatever its source has accepted.
+std::string Check(const kv::StandbyCommand&, const Limits&) { return {}; }
 
 std::string Check(const kv::Transact& request, const Limits& limits) {
   if ((request.session == SessionId()) != (request.sequence == 0)) {

@@ -55,7 +55,8 @@ std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
   const bool is_in_flight =
       proposed_ > history.compacted() && now < proposed_at_ + kCompactionRetryTimeout;
   if (due <= history.compacted() || is_in_flight ||
-      machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {  // it refuses compactions
+      machine.standby().state().mode == kv::ClusterMode::kFenced ||
+      machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {  // both refuse compactions
     return std::nullopt;
   }
   proposed_ = due;

@@ -62,6 +62,19 @@ std::optional<Revision> OldestNeeded(const Read& read, const kv::Machine& machin
   return read.transaction ? OldestNeeded(*read.transaction, oldest) : oldest;
 }
 
+// Another cluster may have newer data than one that is not active, and a seeding one has no consistent data at all.
+bool NeedsActiveCluster(const AwaitsRead& awaited, const kv::Standby& standby) {
+  const Read& read = awaited.read;
+  if (read.auth || read.sessions) {
+    return false;
+  }
+  const bool is_own = awaited.credentials.proof == kv::Credentials::Proof::kMember;
+  if (standby.is_seeding()) {
+    return !is_own || !read.leases;
+  }
+  return !is_own && !awaited.reserves_result && read.consistency != Consistency::kSerializable;
+}
+
 MemoryQueue::Lane LaneOf(const AwaitsRead& awaited) {
   const Read& read = awaited.read;
   return {.client = awaited.client,
@@ -522,6 +535,9 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
                                 ? std::nullopt
                                 : machine.Authorize(awaited->credentials).Check(awaited->read)) {
       return Finish(id, kv::CommandResult(*denial), requests);
+    }
+    if (!machine.standby().is_active() && NeedsActiveCluster(*awaited, machine.standby())) {
+      return Finish(id, kv::CommandResult(kv::CommandError::kNotActive), requests);
     }
     running = std::make_unique<Running>(loads_, machine, limits_, id);
     running->oldest = oldest;

@@ -212,7 +212,9 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   } else {
     MarkUnsynced(created, next);
   }
-  if (next <= machine.revision()) {
+  if (machine.standby().is_seeding()) {
+    CancelAll(machine);
+  } else if (next <= machine.revision()) {
     creations_.push_back({responses_.size() - 1, created.number, next});
     Proceed(machine, now);
   }
@@ -403,6 +405,12 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
     return;
   }
   keeps_history_ = machine.store().history().keeps_history();
+  // Seeding replaces the history. A promotion skips revisions that a client may have seen at the source.
+  const bool was_active = std::exchange(is_active_, machine.standby().is_active());
+  if (machine.standby().is_seeding() ||
+      (!was_active && is_active_ && machine.store().history().compacted() > synced_revision_)) {
+    CancelAll(machine);
+  }
   change_index_.Compact(machine.store().history().compacted());
   // Compaction is about to remove versions that the catch-up refers to.
   if (catch_up_ != nullptr && machine.store().history().compacted() != compacted_ &&
@@ -710,6 +718,18 @@ void Watches::CancelCompacted(Watch& watch, Revision revision, Revision compacte
   ReleaseTicket(watch);
   awaiting_values_.erase(watch.number);
   Send(*watch.stream, WatchCanceled{watch.id, revision, compacted});
+}
+
+void Watches::CancelAll(const kv::Machine& machine) {
+  Installed(machine);
+  for (const auto& [number, watch] : watches_) {
+    if (watch->state == Watch::State::kSynced) {
+      RemoveFromIndex(*watch);
+    }
+    if (watch->state != Watch::State::kCompacted) {
+      CancelCompacted(*watch, machine.revision(), std::max(machine.revision(), watch->next.Next()));
+    }
+  }
 }
 
 void Watches::SendPeriodicProgress(Instant now) {

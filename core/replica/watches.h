@@ -147,6 +147,8 @@ class Watches {
   // Cancels the catch-up in progress, and requeues its watch.
   void AbortCatchUp();
   void CancelCompacted(Watch& watch, Revision revision, Revision compacted);
+  // Cancels all watches as compacted, so that their clients read the keys again.
+  void CancelAll(const kv::Machine& machine);
   void SendPeriodicProgress(Instant now);
 
   // `event_bytes` is the size of the events in `body`. With a fixed overhead, it uses stream capacity until Taken().
@@ -184,7 +186,8 @@ class Watches {
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;
-  kv::AuthRow auth_;  // the auth state at the last permission check
+  bool is_active_ = true;  // the cluster, at the last Proceed()
+  kv::AuthRow auth_;       // the auth state at the last permission check
   std::vector<WatchResponse> responses_;
   // The WatchCreated in responses_ whose watches start in the past.
   struct Creation {

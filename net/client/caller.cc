@@ -309,7 +309,7 @@ void Caller::FailOver(Call& call, const std::string& address, const Error& error
     endpoints_.MarkFailed(address);
   } else if (error.kind == ErrorKind::kUnreachable) {
     endpoints_.MarkUnreachable(address, now);
-  } else if (call.forwards_ || !IsTemporary(error.kind)) {
+  } else if (call.forwards_ || !IsTemporary(error.kind) || error.cause == ErrorCause::kNotActive) {
     endpoints_.MarkFailed(address);
   }
   BackOff(call);

@@ -1,6 +1,6 @@
 # The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
-foreach layer : ['base', 'rpc', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'backup', 'native', 'etcd',
-    'membership', 'assembly']
+foreach layer : ['base', 'rpc', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'backup', 'standby', 'native',
+    'etcd', 'membership', 'assembly']
   subdir(layer)
 endforeach
 
@@ -20,8 +20,8 @@ node_files_lib = static_library('node_files', node_files_lib_src, include_direct
 node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)
 
 # A running node: its replica, both client APIs, and bootstrap, join and repair.
-node_services_src = [node_runtime_src, node_auth_src, node_backup_src, node_membership_src, node_native_src,
-  node_etcd_src, node_assembly_src]
+node_services_src = [node_runtime_src, node_auth_src, node_backup_src, node_standby_src, node_membership_src,
+  node_native_src, node_etcd_src, node_assembly_src]
 node_services_lib = static_library('node_services', node_services_src, include_directories : root_inc,
   dependencies : node_files_dep, override_options : unity)
 node_services_dep = declare_dependency(dependencies : node_files_dep, link_with : node_services_lib)

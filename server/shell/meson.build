@@ -102,6 +102,8 @@ server_src = files(
   'rpc/certificates.cc',
   'rpc/certificate_checks.cc',
   'rpc/node_transport.cc',
+  'rpc/pooled_transport.cc',
+  'rpc/remote_access.cc',
 )
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
   dependency('tomlplusplus'), dependency('yaml-0.1')]

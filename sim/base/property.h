@@ -52,6 +52,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"permissions", "A request succeeds exactly if its credentials permit it and no alarm forbids it. A token in use stays valid."},
   {"audit-log", "A node records each change of a key and each administrative command once, with its user and revision."},
   {"import", "An import equals its source, and resumes after an interruption."},
+  {"standby", "A standby has its source's revisions, leases and users, and at most one of the two accepts writes. Across a switchover, histories are linearizable, watches resume and leases last. An interrupted switchover can be finished or undone, a promotion reuses no revision, and exactly the real divergences are reported."},
   {"health-report", "Readiness, status, warnings in the log and `doctor` report the true state."},
   {"inspection", "`usage` reports the keys and history of its revision, and `top` counts each request."},
   {"state-machine-contract", "A hosted state machine gets valid requests, is restored by its rows, and cannot be changed by other requests."},

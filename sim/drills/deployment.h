@@ -157,6 +157,13 @@ class Deployment : protected NodeListener {
   // The process of the client and of the operator's commands.
   Process& environment() { return client_; }
 
+ protected:
+  Scheduler& scheduler() { return scheduler_; }
+  Network& network() { return network_; }
+  RpcNetwork& calls() { return calls_; }
+  FaultFreePeriod& fault_free() { return fault_free_; }
+  const std::string& steps() const { return steps_; }
+
  private:
   struct WatchCollector final : server::WatchSink {
     void Deliver(std::vector<WatchResponse> more) override {

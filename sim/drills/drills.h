@@ -64,6 +64,10 @@ void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
 // Checks that state.db respects the reserve of a nearly full disk, and frees space after deletes.
 void RunSpaceDrill(Random random);
 
+// Moves clients between two clusters with `lockstepctl standby`, during faults of both and of the links between them.
+// Returns the steps that it took.
+std::string RunSwitchoverDrill(const Plan& plan, Random random);
+
 // Copies, loses, corrupts and restores the volumes of a running cluster.
 void RunVolumeDrill(const Plan& plan, Random random, ProbeCounts& probes);
 

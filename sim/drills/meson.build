@@ -11,5 +11,10 @@ sim_cold_src += files(
   'restore_drill.cc',
   'salvage_drill.cc',
   'space_drill.cc',
+  'switchover/clients.cc',
+  'switchover/etcd_imitation.cc',
+  'switchover/ledger.cc',
+  'switchover/switchover_drill.cc',
+  'switchover/two_clusters.cc',
   'volume_drill.cc',
 )

@@ -123,6 +123,12 @@ std::vector<FaultRow> DrillFaults() {
                "a client without credentials calls the members of a cluster with authentication "
                "while they replay their logs.",
                false, "variant", [](ActiveFault& active) { RunReplayDrill(RandomOf(active)); }),
+      DrillRow(
+          FaultKind::kSwitchover, "switchover",
+          "a standby follows etcd or Lockstep, takes over and hands back, or is promoted, while "
+          "both clusters and their operator fail.",
+          false, "variant",
+          [](ActiveFault& active) { RunSwitchoverDrill(active.targets.plan, RandomOf(active)); }),
   };
 }
 

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +14,7 @@
 #include "absl/status/status.h"
 #include "core/random.h"
 #include "core/replica.h"
+#include "net/transport.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/membership/launcher.h"
 #include "sim/base/clock.h"
@@ -184,6 +186,9 @@ class Machine {
   CrashPoint crash_point = CrashPoint::kNone;
   // The power fails at this change of the disk, counted from the next write to state.db. 0: never.
   std::uint64_t cut_in_state_write = 0;
+  // If set, it wraps the transport through which a standby reaches the other cluster.
+  using RemoteTransport = std::shared_ptr<net::StreamingTransport>;
+  std::function<RemoteTransport(RemoteTransport)> wrap_remote;
 
  private:
   const Random process_random_;

@@ -97,6 +97,9 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
     draw(&limits.admission.uncommitted_bytes_max, {1, 2000});
   }
   draw(&thresholds.usage_step_units, {3, 20});
+  draw(&thresholds.standby_entry_bytes, {1, 200});
+  draw(&thresholds.standby_buffer_bytes, {1, 300});
+  draw(&thresholds.standby_page_keys, {2, 7});
   return limits;
 }
 
@@ -128,7 +131,14 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .links = [this] { return links_.Stats(); },
                .started = process_.Now(),
                .log = &log_,
-               .pin_value_files = [this] { return driver_.PinValueFiles(); }},
+               .pin_value_files = [this] { return driver_.PinValueFiles(); },
+               .remote_access =
+                   [this](bool) {
+                     auto transport = std::make_shared<SimTransport>(
+                         machine_.world.calls, process_, Caller{.machine = machine_.number});
+                     return server::RemoteAccess{
+                         machine_.wrap_remote ? machine_.wrap_remote(transport) : transport};
+                   }},
       services_(&context_, {[this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {
           task();

@@ -91,6 +91,7 @@ enum class FaultKind : std::uint8_t {
   kWallClockStep,
   kClientWallClockStep,
   kGarbagePage,
+  kSwitchover,
 
   // Only for an external program (sim/plan/recording.h).
   kLoseResponse = 86,

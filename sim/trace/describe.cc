@@ -211,6 +211,7 @@ std::string BodyText(const kv::ExpireLeases& expire) {
                                    : "expire " + Number(expire.leases.size()) + " leases";
 }
 
+std::string BodyText(const kv::StandbyCommand&) { return "a command of a standby"; }
 std::string BodyText(const kv::OpenSession&) { return "open a session"; }
 std::string BodyText(const kv::RevokeLease& revoke) { return "revoke " + LeaseName(revoke.lease); }
 std::string BodyText(const kv::RenewLease& renew) { return "renew " + LeaseName(renew.lease); }

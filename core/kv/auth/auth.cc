@@ -265,6 +265,33 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
   return std::nullopt;
 }
 
+std::optional<CommandError> Auth::ReplaceUsersAndRoles(const AuthRows& rows, Index last_number) {
+  Summary summary;
+  summary.applied_index = last_number;
+  std::string error;
+  std::optional<Auth> next = FromRows(summary, rows, &error);
+  if (!next) return CommandError::kInvalidAuthChange;
+  for (auto each = tokens_.begin(); each != tokens_.end();) {
+    const TokenRow& token = (each++)->second;
+    const UserRow* const before = FindUser(token.user);
+    const UserRow* const after = next->FindUser(token.user);
+    if (!next->is_enabled() || before == nullptr || after == nullptr ||
+        before->password_hash != after->password_hash) {
+      RemoveToken(token.number);
+    }
+  }
+  for (const auto& [name, user] : users_) rows_.Erase(RowIdOf(Table::kUsers, user.number.value));
+  for (const auto& [name, role] : roles_) rows_.Erase(RowIdOf(Table::kRoles, role.number.value));
+  state_ = next->state_;
+  users_ = std::move(next->users_);
+  roles_ = std::move(next->roles_);
+  rows_.Put(ToRow(state_));
+  for (const auto& [name, user] : users_) rows_.Put(ToRow(user));
+  for (const auto& [name, role] : roles_) rows_.Put(ToRow(role));
+  permission_cache_.clear();
+  return std::nullopt;
+}
+
 void Auth::BumpRevision() {
   ++state_.revision;
   rows_.Put(ToRow(state_));

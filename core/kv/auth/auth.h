@@ -78,6 +78,9 @@ class Auth {
   std::optional<CommandError> Execute(const LogIn& log_in, Index index, ClusterTime now);
   std::optional<CommandError> Renew(const Credentials& token, ClusterTime now);
   std::optional<CommandError> Execute(const SetAlarm& set, Index index);
+  // Keeps the alarms, and the tokens of users whose password stays. Has no effect if it returns an error.
+  // REQUIRES: the numbers of the users and roles are new, and at most `last_number`.
+  std::optional<CommandError> ReplaceUsersAndRoles(const AuthRows& rows, Index last_number);
   std::optional<CommandError> Read(const AuthQuery& query, AuthInfo* info) const;
 
   void ExpireTokens(ClusterTime now);

@@ -75,7 +75,8 @@ Denial Authorizer::Check(const TransactionView& transaction) const {
 }
 
 Denial Authorizer::Check(const CommandView& command) const {
-  if (std::holds_alternative<LogIn>(command)) return RequireMember();
+  if (std::holds_alternative<LogIn>(command) || std::holds_alternative<StandbyCommand>(command))
+    return RequireMember();
   if (sender_.is_root && !sender_.has_old_revision) return std::nullopt;
   if (const InvocationView* const invocation = InvocationOf(command)) {
     const std::string rows = RowPrefixOf(invocation->machine);

@@ -17,6 +17,7 @@
 #include "core/kv/command/command_view.h"
 #include "core/kv/format/canonical_reader.h"
 #include "core/kv/format/canonical_writer.h"
+#include "core/kv/standby/codec.h"
 #include "core/raft/membership.h"
 
 namespace lockstep::kv {
@@ -41,7 +42,7 @@ constexpr unsigned kBodyFields[] = {
     format::Command::kRenewLeaseFieldNumber,   format::Command::kAuthChangeFieldNumber,
     format::Command::kLogInFieldNumber,        format::Command::kRenewTokenFieldNumber,
     format::Command::kSetAlarmFieldNumber,     format::Command::kRecordRenewalsFieldNumber,
-    format::Command::kExpireLeasesFieldNumber};
+    format::Command::kExpireLeasesFieldNumber, format::Command::kStandbyFieldNumber};
 static_assert(std::size(kBodyFields) == std::variant_size_v<Command>);
 
 // Allocates nothing: the view of a range or a nested transaction has only its kind.
@@ -92,6 +93,7 @@ std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const RecordRenewals&) { return raft::kRulesWithRenewalsInMemory; }
 std::uint32_t VersionOfBody(const ExpireLeases&) { return raft::kRulesWithRenewalsInMemory; }
+std::uint32_t VersionOfBody(const StandbyCommand&) { return raft::kRulesWithStandby; }
 
 std::uint32_t VersionOfOperation(const OperationView& operation) {
   if (operation.is_compressed) return raft::kRulesWithCompressedValues;
@@ -224,6 +226,15 @@ class CommandWriter {
     for (const LeaseId lease : expire.leases) {
       WriteMessage(format::ExpireLeases::kLeasesFieldNumber, RevokeLease{lease});
     }
+  }
+
+  void Write(const StandbyCommand& command) {
+    using Fields = format::StandbyCommand;
+    out_.Number(Fields::kActionFieldNumber, static_cast<std::uint64_t>(command.action))
+        .Number(Fields::kTermFieldNumber, command.term.value)
+        .Number(Fields::kRevisionFieldNumber, command.revision.value)
+        .Number(Fields::kNumberFieldNumber, command.number)
+        .Bytes(Fields::kDataFieldNumber, command.data);
   }
 
   void Write(const Transact& transact) {
@@ -508,6 +519,18 @@ bool Parse(CanonicalReader in, ExpireLeases& expire) {
   return in.Done();
 }
 
+bool Parse(CanonicalReader in, StandbyCommand& command) {
+  using Fields = format::StandbyCommand;
+  if (!in.OneOf(Fields::kActionFieldNumber, StandbyCommand::Action::kBarrier,
+                StandbyCommand::Action::kSetAuth, command.action))
+    return false;
+  command.term = {in.Number(Fields::kTermFieldNumber)};
+  command.revision = {in.Number(Fields::kRevisionFieldNumber)};
+  command.number = in.Number(Fields::kNumberFieldNumber);
+  command.data = in.Bytes(Fields::kDataFieldNumber);
+  return in.Done();
+}
+
 bool Parse(CanonicalReader in, OpenSession& open_session) {
   const std::uint64_t time_to_live = in.Number(format::OpenSession::kTimeToLiveNsFieldNumber);
   open_session.time_to_live = Duration{static_cast<std::int64_t>(time_to_live)};
@@ -731,6 +754,8 @@ const InvocationView* InvocationOf(const CommandView& command) {
 }
 
 bool AddsData(const CommandView& command) {
+  if (const auto* standby = std::get_if<StandbyCommand>(&command))
+    return SizeOfPuts(*standby).count > 0;
   const auto* transact = std::get_if<TransactView>(&command);
   return std::holds_alternative<GrantLease>(command) ||
          (transact != nullptr &&

@@ -78,9 +78,9 @@ struct TransactView {
   std::optional<InvocationView> invocation = {};
 };
 
-using CommandView =
-    std::variant<OpenSession, TransactView, CloseSession, Compact, GrantLease, RevokeLease,
-                 RenewLease, AuthChange, LogIn, RenewToken, SetAlarm, RecordRenewals, ExpireLeases>;
+using CommandView = std::variant<OpenSession, TransactView, CloseSession, Compact, GrantLease,
+                                 RevokeLease, RenewLease, AuthChange, LogIn, RenewToken, SetAlarm,
+                                 RecordRenewals, ExpireLeases, StandbyCommand>;
 
 // Decodes a log entry's command without copying: `bytes` must outlive `view`. Returns false, and leaves
 // `view` unspecified, if the bytes are malformed.

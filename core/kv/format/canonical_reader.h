@@ -22,7 +22,7 @@ class CanonicalReader {
   explicit CanonicalReader(std::string_view bytes)
       : next_(bytes.data()), end_(bytes.data() + bytes.size()) {}
 
-  // Fields are 1 to 15, whose tags are one byte.
+  // Fields are 1 to 31. Up to 15, a tag is one byte.
 
   // A number without presence: 0 if it is not there.
   std::uint64_t Number(unsigned field) { return TakeTag(field << 3) ? TakeNumber() : 0; }
@@ -59,7 +59,10 @@ class CanonicalReader {
 
   bool TakeTag(unsigned tag) {
     if (next_ == end_ || static_cast<unsigned char>(*next_) != tag) return false;
-    ++next_;
+    // From 128 to 255, a varint is the same byte followed by 1.
+    const bool is_long = tag >= 0x80;
+    if (is_long && (end_ - next_ < 2 || next_[1] != 1)) return false;
+    next_ += is_long ? 2 : 1;
     return true;
   }
 

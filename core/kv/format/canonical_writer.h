@@ -21,7 +21,7 @@ class CanonicalWriterTo {
   // Appends to `out`, which must outlive this.
   explicit CanonicalWriterTo(Out* out) : out_(*out) {}
 
-  // Default values are omitted. REQUIRES: fields are numbered 1 to 15, and written in ascending order.
+  // Default values are omitted. REQUIRES: fields are numbered 1 to 31, and written in ascending order.
   CanonicalWriterTo& Number(unsigned field, std::uint64_t number) {
     if (number != 0) {
       Varint(field << 3);

@@ -207,6 +207,7 @@ std::uint64_t DigestOf(const Summary& summary, const raft::MembershipAt& members
   if (contents.history.has_value()) digest += DigestOf(*contents.history);
   for (const LeaseRow& row : contents.leases) digest += DigestOf(row);
   for (const Row& row : ToRows(contents.auth)) digest += DigestOf(row);
+  for (const Row& row : contents.standby) digest += DigestOf(row);
   return digest;
 }
 

@@ -21,6 +21,9 @@ class SmallRows {
   // REQUIRES: the row exists.
   void Erase(std::uint64_t id);
 
+  // REQUIRES: the row exists.
+  const Row& At(std::uint64_t id) const { return rows_.at(id); }
+
   // AddTo() appends all rows, and TakeDelta() the changes since its last call, both sorted by ID.
   void AddTo(std::vector<Row>& rows) const;
   void TakeDelta(Delta& delta);

@@ -60,6 +60,10 @@ bool ReadOther(const Row& row, Contents& contents) {
       if (lease.has_value()) contents.leases.push_back(*lease);
       return lease.has_value();
     }
+    case Table::kStandby:
+    case Table::kStagedChanges:
+      contents.standby.push_back(row);
+      return true;
     default:
       return ReadAuthRow(row, contents.auth);
   }
@@ -211,6 +215,7 @@ std::vector<Row> ToRows(const Contents& contents) {
   if (contents.history.has_value()) rows.push_back(ToRow(*contents.history));
   for (const LeaseRow& row : contents.leases) rows.push_back(ToRow(row));
   for (Row& row : ToRows(contents.auth)) rows.push_back(std::move(row));
+  rows.insert(rows.end(), contents.standby.begin(), contents.standby.end());
   return rows;
 }
 

@@ -9,7 +9,7 @@
 // in the order of changes. This needs the cluster version raft::kRulesWithLargeRevisions.
 //
 // CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (the progress of compaction, in a single row with
-// the number 1), LeaseContent, and those of core/kv/auth/auth_rows.h.
+// the number 1), LeaseContent, those of core/kv/auth/auth_rows.h, and those of core/kv/standby/standby.h.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_TABLES_H_
 #define LOCKSTEP_CORE_KV_FORMAT_TABLES_H_
@@ -42,7 +42,9 @@ enum class Table : std::uint8_t {
   kUsers,
   kRoles,
   kTokens,
-  kAlarms
+  kAlarms,
+  kStandby,
+  kStagedChanges
 };
 inline constexpr std::uint64_t kRowNumberMax = (std::uint64_t{1} << 56) - 1;
 
@@ -86,6 +88,7 @@ struct Contents {
   std::optional<HistoryRow> history = {};
   std::vector<LeaseRow> leases = {};  // by the log index of the grant, ascending
   AuthRows auth = {};
+  std::vector<Row> standby = {};  // of the tables kStandby and kStagedChanges, by ID; still encoded
 
   friend bool operator==(const Contents&, const Contents&) = default;
 };

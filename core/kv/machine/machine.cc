@@ -68,12 +68,16 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
 
   std::optional<Contents> contents = ReadOtherRows(others, error);
   if (!contents.has_value()) return std::nullopt;
-  std::optional<Store> store = Store::FromRows(summary, next, *contents, error);
+  std::optional<Standby> standby = Standby::FromRows(std::move(contents->standby), error);
+  if (!standby.has_value()) return std::nullopt;
+  Summary numbered = summary;  // bounds the numbers of rows
+  numbered.applied_index = standby->NumberAt(summary.applied_index);
+  std::optional<Store> store = Store::FromRows(numbered, next, *contents, error);
   if (!store.has_value()) return std::nullopt;
-  std::optional<Sessions> sessions = Sessions::FromRows(summary, membership.membership.rules,
+  std::optional<Sessions> sessions = Sessions::FromRows(numbered, membership.membership.rules,
                                                         std::move(contents->sessions), error);
   if (!sessions.has_value()) return std::nullopt;
-  std::optional<Auth> auth = Auth::FromRows(summary, contents->auth, error);
+  std::optional<Auth> auth = Auth::FromRows(numbered, contents->auth, error);
   if (!auth.has_value()) return std::nullopt;
 
   Machine machine;
@@ -86,6 +90,7 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   machine.store_.SetRules(machine.rules());
   machine.sessions_ = *std::move(sessions);
   machine.auth_ = *std::move(auth);
+  machine.standby_ = *std::move(standby);
   if (machine.summary() != summary) {
     *error = "the rows do not match the digest in the summary";
     return std::nullopt;
@@ -155,7 +160,8 @@ bool Machine::MayPause(const CommandView* command, ClusterTime time) const {
   const auto* transact = std::get_if<TransactView>(command);
   if (transact == nullptr) {
     return std::holds_alternative<RevokeLease>(*command) ||
-           std::holds_alternative<ExpireLeases>(*command);
+           std::holds_alternative<ExpireLeases>(*command) ||
+           std::holds_alternative<StandbyCommand>(*command);
   }
   const TransactionView& transaction = transact->transaction;
   return transact->invocation.has_value() || !transaction.is_plain || transaction.then.size() > 1 ||
@@ -228,12 +234,13 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
     const Authorizer authorizer = Authorize(credentials);
     const std::string user(authorizer.sender().name);  // the command may delete its token
     const Revision before = store_.revision();
-    if (const std::optional<CommandError> error = Refuses(*command, authorizer)) {
+    if (const std::optional<CommandError> error = Refuses(*command, credentials, authorizer)) {
       result = *error;
     } else {
       result = co_await Execute(*command, credentials, user, is_awaited, work);
     }
-    if (audit != nullptr) {
+    // The source of a standby audits the changes, and knows who has made them.
+    if (audit != nullptr && !std::holds_alternative<StandbyCommand>(*command)) {
       const bool expires = std::holds_alternative<ExpireLeases>(*command);
       co_await AuditKeys(store_, before, applied_index_, expires ? std::string_view() : user,
                          expires, work, audit);
@@ -256,6 +263,7 @@ void Machine::ApplyMembership(Index index, const Bytes& payload) {
 }
 
 std::optional<CommandError> Machine::Refuses(const CommandView& command,
+                                             const Credentials& credentials,
                                              const Authorizer& authorizer) const {
   // Before a session's saved reply is looked for: that may hold keys too.
   if (const std::optional<CommandError> denial = authorizer.Check(command)) return denial;
@@ -267,15 +275,32 @@ std::optional<CommandError> Machine::Refuses(const CommandView& command,
     if (transact != nullptr && sessions_.IsOfOtherUser(transact->session, sender.name))
       return CommandError::kUnknownSession;
   }
+  if (!standby_.is_active() && NeedsActiveCluster(command, credentials))
+    return CommandError::kNotActive;
   if (auth_.HasAlarm(Alarm::Type::kCorrupt) &&
       ((transact != nullptr && CanWrite(*transact)) || std::holds_alternative<Compact>(command) ||
        std::holds_alternative<GrantLease>(command) ||
-       std::holds_alternative<RevokeLease>(command))) {
+       std::holds_alternative<RevokeLease>(command) ||
+       std::holds_alternative<ExpireLeases>(command))) {
     return CommandError::kCorruptAlarm;
   }
   if (auth_.HasAlarm(Alarm::Type::kNoSpace) && AddsData(command))
     return CommandError::kNoSpaceAlarm;
   return std::nullopt;
+}
+
+// Sessions, tokens and alarms belong to this cluster alone. A standby also limits its own history.
+bool Machine::NeedsActiveCluster(const CommandView& command, const Credentials& credentials) const {
+  if (std::holds_alternative<Compact>(command)) {
+    return credentials.proof != Credentials::Proof::kMember ||
+           standby_.state().mode == ClusterMode::kFenced;
+  }
+  return !std::holds_alternative<OpenSession>(command) &&
+         !std::holds_alternative<CloseSession>(command) &&
+         !std::holds_alternative<LogIn>(command) && !std::holds_alternative<RenewToken>(command) &&
+         !std::holds_alternative<SetAlarm>(command) &&
+         !std::holds_alternative<RecordRenewals>(command) &&
+         !std::holds_alternative<StandbyCommand>(command);
 }
 
 std::optional<ClusterTime> Machine::NextExpiry() {
@@ -295,7 +320,7 @@ Summary Machine::summary() const {
   summary.time = time_;
   summary.revision = store_.revision();
   summary.digest = store_.digest() + sessions_.digest() + auth_.rows().digest() +
-                   membership_digest_ + DigestOf(summary);
+                   standby_.rows().digest() + membership_digest_ + DigestOf(summary);
   return summary;
 }
 
@@ -325,9 +350,10 @@ Delta Machine::TakeDelta() {
   delta.summary = summary();
   delta.membership = membership_;
   store_.TakeKeysDelta(delta);
-  sessions_.TakeDelta(SessionId{applied_index_.value}, delta);
-  store_.TakeOthersDelta(applied_index_, delta);
+  sessions_.TakeDelta(SessionId{RowNumber().value}, delta);
+  store_.TakeOthersDelta(RowNumber(), delta);
   auth_.TakeDelta(delta);
+  standby_.TakeDelta(delta);
   return delta;
 }
 
@@ -339,6 +365,7 @@ Image Machine::ToImage(std::uint64_t after) const {
                         .leases = store_.leases().Rows()};
   for (Row& row : ToRows(others)) image.rows.push_back(std::move(row));
   auth_.rows().AddTo(image.rows);
+  standby_.rows().AddTo(image.rows);
   return image;
 }
 
@@ -351,7 +378,7 @@ Task<CommandResult> Machine::Execute(const CommandView& command, const Credentia
   if (const auto* close = std::get_if<CloseSession>(&command)) return Execute(*close);
   if (const auto* compact = std::get_if<Compact>(&command)) return store_.Execute(*compact);
   if (const auto* grant = std::get_if<GrantLease>(&command)) {
-    return store_.Execute(*grant, applied_index_, time_);
+    return store_.Execute(*grant, RowNumber(), time_);
   }
   if (const auto* revoke = std::get_if<RevokeLease>(&command)) return store_.Execute(*revoke, work);
   if (const auto* renew = std::get_if<RenewLease>(&command)) return store_.Execute(*renew, time_);
@@ -361,14 +388,23 @@ Task<CommandResult> Machine::Execute(const CommandView& command, const Credentia
   if (const auto* expire = std::get_if<ExpireLeases>(&command)) {
     return store_.Execute(*expire, time_, work);
   }
+  if (const auto* standby = std::get_if<StandbyCommand>(&command)) return Execute(*standby, work);
   return Administer(command, credentials);
+}
+
+Task<CommandResult> Machine::Execute(const StandbyCommand& command, Work& work) {
+  hosted_.Discard();  // its rows may change
+  const Standby::Context context{applied_index_, applied_term_, time_, store_,
+                                 auth_,          sessions_,     work};
+  CommandResult result = co_await standby_.Execute(command, context);
+  co_return std::move(result);
 }
 
 CommandResult Machine::Administer(const CommandView& command, const Credentials& credentials) {
   std::optional<CommandError> error;
   CommandResult done = AuthChanged{store_.revision()};
   if (const auto* change = std::get_if<AuthChange>(&command)) {
-    error = auth_.Execute(*change, applied_index_);
+    error = auth_.Execute(*change, RowNumber());
     // A later user of that name must not get their replies.
     if (!error && change->action == AuthChange::Action::kDeleteUser)
       sessions_.CloseAllOf(change->user);
@@ -385,7 +421,7 @@ CommandResult Machine::Administer(const CommandView& command, const Credentials&
 }
 
 CommandResult Machine::Execute(const OpenSession& command, std::string_view user) {
-  const SessionId id = {applied_index_.value};
+  const SessionId id = {RowNumber().value};
   if (!sessions_.Open(id, command, time_, user)) return CommandError::kTooManySessions;
   return SessionOpened{id};
 }

@@ -23,6 +23,7 @@
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/work.h"
 #include "core/kv/rows.h"
+#include "core/kv/standby/standby.h"
 #include "core/kv/types.h"
 #include "core/raft/message.h"
 
@@ -103,6 +104,11 @@ class Machine {
   }
   const Store& store() const { return store_; }
   const Auth& auth() const { return auth_; }
+  const Standby& standby() const { return standby_; }
+  // False while the revision must not change without a command of the operator or of the standby.
+  bool LetsLeasesExpire() const {
+    return standby_.is_active() && !auth_.HasAlarm(Alarm::Type::kCorrupt);
+  }
   // Valid until the next entry. `credentials` must outlive it.
   Authorizer Authorize(const Credentials& credentials) const {
     return {auth_, store_.leases(), credentials};
@@ -149,8 +155,12 @@ class Machine {
 
  private:
   // Why the command must not be executed.
-  std::optional<CommandError> Refuses(const CommandView& command,
+  std::optional<CommandError> Refuses(const CommandView& command, const Credentials& credentials,
                                       const Authorizer& authorizer) const;
+  bool NeedsActiveCluster(const CommandView& command, const Credentials& credentials) const;
+  // The number of the session, lease, user or role that the entry in progress creates.
+  Index RowNumber() const { return standby_.NumberAt(applied_index_); }
+  Task<CommandResult> Execute(const StandbyCommand& command, Work& work);
   bool Remembers(const TransactView& command) const;
   CommandResult Execute(const OpenSession& command, std::string_view user);
   CommandResult Execute(const CloseSession& command);
@@ -193,6 +203,7 @@ class Machine {
   HostedMachine hosted_;
   Sessions sessions_;
   Auth auth_;
+  Standby standby_;
 };
 
 }  // namespace lockstep::kv

@@ -31,6 +31,8 @@ Image MakeRecoveredImage(const Image& old, RecoveryTarget target) {
   contents->auth.tokens.clear();
   contents->auth.alarms.clear();
   RevokeJwts(contents->auth);
+  std::erase_if(contents->standby,
+                [](const Row& row) { return TableOf(row.id) == Table::kStagedChanges; });
   const std::uint64_t skipped = target.revision.value - old.summary.revision.value;
   const auto move = [&](Revision& revision) {
     revision.value += revision > target.certain ? skipped : 0;

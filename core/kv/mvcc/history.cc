@@ -179,6 +179,40 @@ void History::Delete(const HashedKey& at, const RowId& id) {
   Append(key, {.id = id, .key = at.key, .create_revision = {}, .lease = {}, .value = {}}, nullptr);
 }
 
+const Version* History::Replicate(const KeyRowView& row) {
+  CORE_ASSERT(keeps_history_);
+  Key* key = const_cast<Key*>(FindKey({row.key}));
+  CORE_ASSERT(ValidateKeyRow(row, key == nullptr ? nullptr : key->newest) == nullptr);
+  const bool is_live = row.version != 0;
+  if (key != nullptr) {
+    if (key->newest->is_delete() == is_live) tree_.SetLive(row.key, is_live);
+    return Append(key, row, nullptr);
+  }
+  key = MakeKey(row.key);
+  const Version* const first = Append(key, row, nullptr);
+  index_.Insert(key);
+  tree_.Insert(key, is_live);
+  return first;
+}
+
+bool History::MayEraseKey(std::string_view key) const {
+  const Key* const found = FindKey({key});
+  return found == nullptr || found->newest->revision() <= compacted_;
+}
+
+void History::EraseWithVersions(std::string_view key, Work& work) {
+  CORE_ASSERT(MayEraseKey(key));
+  Key* const found = const_cast<Key*>(FindKey({key}));
+  if (found == nullptr) return;
+  for (const Version* const version : VersionsOf(key)) {
+    work.Spend(1);
+    Erase(const_cast<Version*>(version));
+  }
+  EraseKey(found);
+  sweep_at_ = nullptr;
+  ++moves_;
+}
+
 Key* History::MakeKey(std::string_view bytes) {
   ++keys_created_;
   key_bytes_ += Key::AllocatedBytes(bytes.size());

@@ -72,6 +72,13 @@ class History {
   // REQUIRES: the key exists.
   void Delete(const HashedKey& at, const RowId& id);
 
+  // Adds a put or a delete as another store has it. REQUIRES: keeps_history(); it continues the key's versions, if any.
+  const Version* Replicate(const KeyRowView& row);
+  // Whether all versions of the key, if it has any, are at or before the compacted revision.
+  bool MayEraseKey(std::string_view key) const;
+  // Erases the key with all its versions, and leaves no tombstone. REQUIRES: MayEraseKey(key); no reader is paused.
+  void EraseWithVersions(std::string_view key, Work& work);
+
   // Marks the history before `revision` for removal by Sweep(). REQUIRES: keeps_history(); revision > compacted().
   void Compact(Revision revision);
   // Erases compacted versions, visiting at most `versions`, and releases memory. Call it after every few changes.

@@ -78,14 +78,23 @@ const LeaseRow* Leases::Find(LeaseId lease) const {
 bool Leases::Renew(LeaseId lease, ClusterTime now) {
   Lease* const found = Lookup(lease);
   if (found == nullptr) return false;
-  Lease& renewed = *found;
-  expiries_.erase(ExpiryOf(renewed.row));
-  digest_ -= DigestOf(renewed.row);
-  renewed.row.renewed = now;
-  digest_ += DigestOf(renewed.row);
-  expiries_.insert(expiries_.end(), ExpiryOf(renewed.row));
-  MarkChanged(renewed);
+  SetTimes(*found, found->row.time_to_live, now);
   return true;
+}
+
+void Leases::SetTimeToLive(LeaseId lease, Duration time_to_live) {
+  Lease& changed = leases_.at(lease);
+  SetTimes(changed, time_to_live, changed.row.renewed);
+}
+
+void Leases::SetTimes(Lease& lease, Duration time_to_live, ClusterTime renewed) {
+  expiries_.erase(ExpiryOf(lease.row));
+  digest_ -= DigestOf(lease.row);
+  lease.row.time_to_live = time_to_live;
+  lease.row.renewed = renewed;
+  digest_ += DigestOf(lease.row);
+  expiries_.insert(expiries_.end(), ExpiryOf(lease.row));
+  MarkChanged(lease);
 }
 
 void Leases::MarkChanged(Lease& lease) {

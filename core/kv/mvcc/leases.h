@@ -52,6 +52,8 @@ class Leases {
   const LeaseRow* Find(LeaseId lease) const;
   // Resets the TTL. Returns false if the lease does not exist.
   bool Renew(LeaseId lease, ClusterTime now);
+  // Keeps the time of the last renewal. REQUIRES: the lease exists.
+  void SetTimeToLive(LeaseId lease, Duration time_to_live);
   // REQUIRES: the lease exists, and has no keys.
   void Erase(LeaseId lease);
 
@@ -110,6 +112,7 @@ class Leases {
     return found == nullptr ? nullptr : *found;
   }
   void Add(const LeaseRow& row);
+  void SetTimes(Lease& lease, Duration time_to_live, ClusterTime renewed);
   void MarkChanged(Lease& lease);
 
   std::map<LeaseId, Lease> leases_;

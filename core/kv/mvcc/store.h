@@ -88,6 +88,21 @@ class Store {
   // Ends each lease whose time has come, and deletes its keys in a revision of its own.
   Task<> EndLeases(ClusterTime now, Work& work);
 
+  // ---- For a standby (core/kv/standby/standby.h)
+
+  // Adds a change of another store, and advances to its revision. It gets the next position in that revision.
+  // REQUIRES: see History::Replicate(); its lease exists; its revision is not below the store's.
+  void Replicate(KeyRowView change, Work& work);
+  // See History::EraseWithVersions().
+  void EraseKey(std::string_view key, Work& work);
+  // Does nothing if the lease has keys or does not exist.
+  void RemoveLeaseWithoutKeys(LeaseId lease);
+  // REQUIRES: the lease exists.
+  void SetTimeToLive(LeaseId lease, Duration time_to_live) {
+    leases_.SetTimeToLive(lease, time_to_live);
+  }
+  Task<> RenewAllLeases(ClusterTime now, Work& work);
+
   // To be called once an entry: forgets some of what is compacted, and gives memory back.
   std::size_t Sweep(std::size_t versions) { return history_.Sweep(versions); }
 
@@ -181,6 +196,7 @@ class Store {
   History history_;
   std::uint64_t reply_bytes_max_ = kReplyBytesMax;
   Leases leases_;
+  std::uint32_t replicated_sub_ = 0;  // of the last Replicate(); a revision lies within one entry
   std::optional<HistoryRow> stored_history_;  // as of the last delta
 };
 

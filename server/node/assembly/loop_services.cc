@@ -39,9 +39,9 @@ rpc::Methods LoopServices::EtcdMethods() {
 }
 
 rpc::Methods LoopServices::NativeMethods(RpcTable extra) {
-  rpc::Methods methods =
-      MethodsOf({ClusterRpcs(&shared_.backups), NativeKvRpcs(), InspectRpcs(), std::move(extra)},
-                &context_, &batcher_);
+  rpc::Methods methods = MethodsOf({ClusterRpcs(&shared_.backups), NativeKvRpcs(), InspectRpcs(),
+                                    shared_.standby.Rpcs(), std::move(extra)},
+                                   &context_, &batcher_);
   health_.AddTo(&methods);
   guard_.GuardClientPort(&methods, run_);
   return methods;

@@ -23,6 +23,7 @@
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/health.h"
 #include "server/node/runtime/service_context.h"
+#include "server/node/standby/standby_service.h"
 
 namespace lockstep::server {
 
@@ -31,12 +32,17 @@ inline constexpr char kKvServiceName[] = "lockstep.v1.Kv";
 // What all loops use. Each part is thread-safe.
 struct SharedServices {
   explicit SharedServices(const ServiceContext* context)
-      : backups(context), member_changes(context), passwords(context), authenticator(context) {}
+      : backups(context),
+        member_changes(context),
+        passwords(context),
+        authenticator(context),
+        standby(context) {}
 
   BackupScheduler backups;
   etcd::MemberChanges member_changes;
   PasswordQueue passwords;
   Authenticator authenticator;
+  standby::StandbyService standby;
   std::atomic<std::size_t> running_snapshots = 0;
 };
 

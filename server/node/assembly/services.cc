@@ -61,10 +61,12 @@ void Services::StartTasks(EventLog* log, OnHealthCheck on_health_check) {
   claim_monitor_ = std::make_unique<ClaimMonitor>(
       &context_, [this] { RunOnEachLoop([](LoopServices& loop) { loop.guard_.EndStreams(); }); });
   shared_.backups.Start(log);
+  shared_.standby.Start();
 }
 
 void Services::StopTasks() {
   shared_.backups.Stop();
+  shared_.standby.Stop();
   claim_monitor_.reset();
   address_keeper_.reset();
   if (health_monitor_ != nullptr) {

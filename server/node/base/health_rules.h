@@ -19,6 +19,7 @@ inline constexpr Duration kSlowLogSync = Milliseconds(100);
 inline constexpr Duration kStalledLogSync = Seconds(5);
 inline constexpr Duration kCertificateWarning = Seconds(2'592'000);  // 30 days
 inline constexpr int kBackupOverdueAfterIntervals = 2;
+inline constexpr Duration kStandbyLag = Seconds(30);
 
 // In all releases, the entry of StatusResponse.troubles that reports a missing leader has this prefix.
 inline constexpr char kNoLeaderPrefix[] = "no leader: ";

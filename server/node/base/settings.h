@@ -142,6 +142,12 @@ struct Settings {
   Duration backup_interval = Seconds(3600);
   std::uint64_t backup_keep = 24;
 
+  // The credentials for the cluster that a standby follows, or that this one replays to.
+  std::string standby_trusted_ca_file;
+  std::string standby_cert_file;
+  std::string standby_key_file;
+  std::string standby_user_file;  // holds NAME:PASSWORD
+
   Duration shutdown_timeout = Seconds(10);
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t memory_bytes_max = 0;  // 0: all that the process may use

@@ -25,6 +25,7 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/changes.h"
 #include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
 #include "storage/node_store.h"
@@ -47,12 +48,9 @@ constexpr std::uint64_t kVersionMax = (std::uint64_t{1} << 48) - 1;  // the in-m
 constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // etcd's limit; fits in nanoseconds
 
 // The contents of an etcd database, except for its keys.
-struct DatabaseInfo {
-  std::uint64_t index = 0;  // of the last entry that etcd had applied
-  Revision revision = {1};  // of the last change that is restored
-  Revision last;            // of the file
-  Revision compacted;
-  bool is_swept = true;             // the compaction has finished
+struct DatabaseInfo : etcd_files::Meta {
+  Revision revision = {1};          // of the last change that is restored
+  Revision last;                    // of the file
   bool has_large_revision = false;  // a row ID has a carry (core/kv/format/tables.h)
   std::map<std::uint64_t, Duration> leases;
   kv::AuthRows auth;
@@ -70,7 +68,8 @@ class EtcdDatabase {
     DatabaseInfo info;
     LOCKSTEP_ASSIGN_OR_RETURN(info.auth, etcd_files::ReadAuth(reader_, name_));
     kv::RevokeJwts(info.auth);
-    LOCKSTEP_RETURN_IF_ERROR(ScanMeta(&info));
+    LOCKSTEP_ASSIGN_OR_RETURN(static_cast<etcd_files::Meta&>(info),
+                              etcd_files::ReadMeta(reader_, name_));
     LOCKSTEP_RETURN_IF_ERROR(reader_.Walk(etcd_files::kLeaseBucket, [&](std::string_view key,
                                                                         std::string_view value) {
       const std::optional<std::uint64_t> id = etcd_files::ReadBigEndian(key);
@@ -112,61 +111,29 @@ class EtcdDatabase {
   // Calls `visit` for each change in order, with `sub` adjusted so that its row ID is unique.
   template <class Visit>
   absl::Status WalkChanges(const Visit& visit) const {
-    mvccpb::KeyValue key_value;
     std::uint64_t last_row = 0;
-    return reader_.Walk(etcd_files::kKeyBucket, [&](std::string_view key, std::string_view value) {
-      std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(key);
-      if (!id || !key_value.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-        return Corruption("a key version cannot be decoded");
-      }
-      if (id->revision == 0 || id->revision > kv::kRevisionMax) {
-        return Corruption(absl::StrCat("invalid revision ", id->revision));
-      }
-      if (id->revision > last_.value) {
-        return absl::OkStatus();
-      }
-      if (!key_value.key().empty()) {
-        id->sub = std::max<std::uint64_t>(id->sub, kv::FirstFreeId({id->revision}, last_row).sub);
-        if (id->sub > INT32_MAX || id->revision + (id->sub >> kv::kRowSubBits) > kv::kRevisionMax) {
-          return Corruption(absl::StrCat("revision ", id->revision, " has too many changes"));
-        }
-        last_row = kv::RowIdOf({{id->revision}, static_cast<std::uint32_t>(id->sub)});
-      }
-      return visit(*id, key_value);
-    });
+    return etcd_files::WalkChanges(
+        reader_, name_, [&](etcd_files::ChangeKey id, const mvccpb::KeyValue& key_value) {
+          if (id.revision > last_.value) {
+            return absl::OkStatus();
+          }
+          if (!key_value.key().empty()) {
+            id.sub = std::max<std::uint64_t>(id.sub, kv::FirstFreeId({id.revision}, last_row).sub);
+            if (id.sub > INT32_MAX ||
+                id.revision + (id.sub >> kv::kRowSubBits) > kv::kRevisionMax) {
+              return Corruption(absl::StrCat("revision ", id.revision, " has too many changes"));
+            }
+            last_row = kv::RowIdOf({{id.revision}, static_cast<std::uint32_t>(id.sub)});
+          }
+          return visit(id, key_value);
+        });
   }
 
   absl::Status Corruption(std::string_view what) const {
-    return absl::DataLossError(absl::StrCat(name_, ": corrupt: ", std::string(what)));
+    return etcd_files::Corruption(name_, what);
   }
 
  private:
-  absl::Status ScanMeta(DatabaseInfo* info) const {
-    std::uint64_t scheduled = 0;
-    std::uint64_t finished = 0;
-    LOCKSTEP_RETURN_IF_ERROR(
-        reader_.Walk(etcd_files::kMetaBucket, [&](std::string_view key, std::string_view value) {
-          const bool is_scheduled = key == etcd_files::kScheduledCompaction;
-          if (is_scheduled || key == etcd_files::kFinishedCompaction) {
-            const std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(value);
-            if (!id || id->revision > kv::kRevisionMax) {
-              return Corruption("the compacted revision cannot be decoded");
-            }
-            (is_scheduled ? scheduled : finished) = id->revision;
-          } else if (key == etcd_files::kConsistentIndex) {
-            const std::optional<std::uint64_t> index = etcd_files::ReadBigEndian(value);
-            if (!index || *index > kv::kRowNumberMax / 2) {
-              return Corruption("the consistent index cannot be decoded");
-            }
-            info->index = *index;
-          }
-          return absl::OkStatus();
-        }));
-    info->compacted = {std::max(scheduled, finished)};
-    info->is_swept = scheduled <= finished;
-    return absl::OkStatus();
-  }
-
   absl::Status ScanKeys(DatabaseInfo* info) const {
     // Row IDs and leases, by key.
     absl::btree_map<std::string, std::pair<std::uint64_t, std::uint64_t>> lost;
@@ -298,16 +265,9 @@ absl::Status WalkRows(const EtcdDatabase& file, const DatabaseInfo& info,
         if (key_value.key().empty()) {
           return absl::OkStatus();  // a placeholder that only advances the revision
         }
-        kv::KeyRowView row{.id = {{id.revision}, static_cast<std::uint32_t>(id.sub)},
-                           .key = key_value.key(),
-                           .create_revision = {}};
-        if (!id.is_delete) {
-          row.create_revision = {static_cast<std::uint64_t>(key_value.create_revision())};
-          row.version = static_cast<std::uint64_t>(key_value.version());
-          row.value = key_value.value();
-          row.lease = {info.without_lease.contains(kv::RowIdOf(row.id))
-                           ? 0
-                           : static_cast<std::uint64_t>(key_value.lease())};
+        kv::KeyRowView row = etcd_files::RowOf(id, key_value);
+        if (info.without_lease.contains(kv::RowIdOf(row.id))) {
+          row.lease = {};
         }
         return visit(row);
       }));

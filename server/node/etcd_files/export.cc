@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/format/tables.h"
+#include "core/kv/standby/codec.h"
 #include "server/node/base/version.h"
 #include "server/node/etcd_files/bolt_writer.h"
 #include "server/node/etcd_files/checksums.h"
@@ -85,6 +86,9 @@ class Export {
         return absl::OkStatus();
       }
       const kv::Row row{state_.row().id, std::string(state_.row().content)};
+      if (kv::TableOf(row.id) >= kv::Table::kStandby) {
+        return CheckNotSeeding(row);
+      }
       if (kv::TableOf(row.id) > kv::Table::kLeases) {
         if (!kv::ReadAuthRow(row, auth_)) {
           return Unreadable(row.id);
@@ -133,6 +137,17 @@ class Export {
     }
     LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kStorageVersion, etcd::kEtcdClusterVersion));
     return writer_.Add(etcd_files::kTerm, etcd_files::BigEndian(summary.applied_term.value));
+  }
+
+  static absl::Status CheckNotSeeding(const kv::Row& row) {
+    const std::optional<kv::StandbyRow> standby = kv::DecodeStandbyRow(row.content);
+    if (!standby) {
+      return Unreadable(row.id);
+    }
+    return standby->state.mode == kv::ClusterMode::kSeeding
+               ? absl::FailedPreconditionError(
+                     "this standby is still loading the data of its source, and has no snapshot")
+               : absl::OkStatus();
   }
 
   static absl::Status Unreadable(std::uint64_t row) {

@@ -1,7 +1,7 @@
 node_etcd_files_src = files(
   'bolt_reader.cc',
   'bolt_writer.cc',
-  'export.cc',
+  'changes.cc', 'export.cc',
   'records.cc',
   'restored_wal.cc',
 )

@@ -20,6 +20,7 @@
 #include "server/node/base/version.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/runtime/diagnostics.h"
+#include "server/node/standby/link.h"
 #include "storage/log/log_store.h"
 #include "storage/state/state_store.h"
 #include "storage/status.h"
@@ -332,6 +333,11 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
       certificate.set_error(PrintableAscii(certificate.error()));
       *response.add_certificates() = std::move(certificate);
     }
+  }
+  v1::StandbyStatus standby = standby::DescribeStandby(
+      status.standby, status.summary.revision, node.dispatcher->standby_progress().Get(), now);
+  if (standby.mode() != v1::StandbyStatus::ACTIVE) {
+    *response.mutable_standby() = std::move(standby);
   }
   if (backup) {
     EncodeClusterResponse(node, *backup, response.mutable_backup());

@@ -29,6 +29,8 @@ std::size_t PayloadBytes(const RequestBody& request) {
     }
     bytes += read->range ? read->range->keys.key.size() + read->range->keys.end.size() : 0;
     bytes += read->transaction ? kv::PayloadOf(*read->transaction) : 0;
+  } else if (const auto* standby = std::get_if<kv::StandbyCommand>(&request)) {
+    bytes = standby->data.size();
   }
   return bytes;
 }
@@ -322,6 +324,14 @@ void Dispatcher::Publish(const Replica& replica) {
   other_responses_.SetContended(is_short && memory_.IsBorrowing(MemoryAccount::kSmallResponses));
   has_starved_watch_ = replica.has_starved_watch();
   has_queue_ = scheduler_->has_waiting();
+  const std::uint64_t version =
+      replica.node().role() == Role::kLeader ? replica.machine().standby().state().version : 0;
+  const std::uint64_t standby_term = version == 0 ? 0 : term_.load();
+  if (version != standby_version_ || standby_term != standby_term_) {
+    standby_version_ = version;
+    standby_term_ = standby_term;
+    standby_changes_.Notify();
+  }
 }
 
 void Dispatcher::Accept(CheckpointQuery query, const Replica& replica) {

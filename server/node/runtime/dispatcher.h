@@ -28,6 +28,7 @@
 #include "server/node/runtime/activity_table.h"
 #include "server/node/runtime/defragmenter.h"
 #include "server/node/runtime/polling_task.h"
+#include "server/node/runtime/standby_progress.h"
 #include "server/node/runtime/sync_times.h"
 #include "server/node/runtime/tasks.h"
 
@@ -215,6 +216,11 @@ class Dispatcher {
   // Signals that the replica's status may have changed, other than by a heartbeat. It is repeated while entries or
   // checkpoints are in flight, since the status then also depends on the time.
   ChangeSignal& changes() { return changes_; }
+  // The term in which this node leads a cluster whose standby state was ever set; otherwise 0.
+  Term standby_term() const { return {standby_term_.load()}; }
+  // Signals that standby_term() has changed, or the standby state during that term.
+  ChangeSignal& standby_changes() { return standby_changes_; }
+  StandbyProgress& standby_progress() { return standby_progress_; }
 
   // ---- Control inputs that services queue for the core thread
 
@@ -330,6 +336,8 @@ class Dispatcher {
   SyncTimes log_syncs_{environment_};
   ActivityTable activity_{environment_};
   ChangeSignal changes_{environment_};
+  ChangeSignal standby_changes_{environment_};
+  StandbyProgress standby_progress_{environment_};
 
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;
@@ -341,9 +349,11 @@ class Dispatcher {
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
   Defragmenter defragmenter_;
+  std::uint64_t standby_version_ = 0;  // at the last Publish()
 
   std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;
+  std::atomic<std::uint64_t> standby_term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
   std::atomic<std::uint64_t> value_file_bytes_ = 0;
   std::atomic<bool> has_leader_ = false;

@@ -7,12 +7,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "core/types.h"
 #include "net/environment.h"
 #include "net/proto/cluster.pb.h"
@@ -38,7 +40,7 @@ class Method {
       "CloseSession",  "Sessions",     "Range",        "DeleteRange",
       "Compact",       "LeaseGrant",   "LeaseRevoke",  "LeaseTimeToLive",
       "Leases",        "Authenticate", "Auth",         "Alarm",
-      "Apply",         "Query"};
+      "Apply",         "Query",        "Standby"};
 
   // REQUIRES: `label` is in kLabels.
   constexpr Method(const char* label) {  // NOLINT(google-explicit-constructor)
@@ -104,6 +106,19 @@ struct ServiceThresholds {
   // Each gRPC server (client port, peer port) caches this many tokens, so that it need not verify them for each
   // request.
   std::size_t cached_tokens_max = 50'000;
+  // A standby proposes its source's changes in entries of about this size.
+  std::size_t standby_entry_bytes = 256 << 10;
+  // Changes that it has received wait in memory up to this size, and beyond it in a file.
+  std::size_t standby_buffer_bytes = 2 << 20;
+  // Keys in one step of a comparison with the other cluster, and in one visit to the core thread.
+  std::size_t standby_page_keys = 1024;
+};
+
+// How a member reaches the cluster that it follows or replays to.
+struct RemoteAccess {
+  std::shared_ptr<net::StreamingTransport> transport;
+  std::string user = {};  // empty: no login
+  std::string password = {};
 };
 
 // All objects that this points to outlive the services.
@@ -130,6 +145,8 @@ struct ServiceContext {
   std::function<std::vector<v1::CertificateExpiry>()> certificates = nullptr;
   // See StateStore::PinValueFiles().
   std::function<std::shared_ptr<void>()> pin_value_files = nullptr;
+  // Reads the settings' credential files anew. Thread-safe.
+  std::function<absl::StatusOr<RemoteAccess>(bool uses_tls)> remote_access = nullptr;
 
   Instant Now() const { return environment->Now(); }
 

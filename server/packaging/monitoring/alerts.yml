@@ -203,6 +203,26 @@ groups:
         annotations:
           summary: The last backup of {{ $labels.instance }} failed.
           next_step: Make sure that backup-dir is writable and has free space. 'lockstepctl doctor' shows the error.
+      - alert: LockstepStandbyLagging
+        expr: max by (job, namespace) (lockstep_standby_lag_seconds) > 30
+        for: 1m
+        labels: {severity: warning, finding: standby-lagging}
+        annotations:
+          summary: The standby or replay of {{ $labels.job }} lacks writes that are over 30 s old.
+          next_step: Run 'lockstepctl standby status', which shows the last error.
+      - alert: LockstepStandbyDiverged
+        expr: max by (job, namespace) (lockstep_standby_diverged) == 1
+        labels: {severity: critical, finding: standby-diverged}
+        annotations:
+          summary: '{{ $labels.job }} differs from the cluster that it follows or replays to, and copies nothing.'
+          next_step: Run 'lockstepctl standby status', which names the difference.
+      - alert: LockstepSwitchoverUnfinished
+        expr: max by (job, namespace) (lockstep_switchover_unfinished) == 1
+        for: 1m
+        labels: {severity: critical, finding: switchover-unfinished}
+        annotations:
+          summary: A switchover of {{ $labels.job }} was interrupted, so neither cluster may accept writes.
+          next_step: Run 'lockstepctl standby switchover' again, or add --undo.
       - alert: LockstepAlarmRaised
         expr: max by (job, namespace) (lockstep_alarms) > 0
         labels: {severity: critical, finding: alarm-raised}

@@ -333,6 +333,16 @@ std::vector<Setting> MakeSettings() {
              "Number of scheduled backups to keep. Older ones are deleted after a new one is "
              "verified."),
 
+      Text("standby-trusted-ca-file", "Standby", "PATH", &AcceptAny, &S::standby_trusted_ca_file,
+           "CA bundle (PEM) that verifies the cluster which this one follows or replays to. Unset: "
+           "the system's CAs."),
+      Text("standby-cert-file", "Standby", "PATH", &AcceptAny, &S::standby_cert_file,
+           "Client certificate (PEM) to present to that cluster."),
+      Text("standby-key-file", "Standby", "PATH", &AcceptAny, &S::standby_key_file,
+           "Private key (PEM) of standby-cert-file."),
+      Text("standby-user-file", "Standby", "PATH", &AcceptAny, &S::standby_user_file,
+           "File with one line, NAME:PASSWORD, of a user of that cluster who has the role root."),
+
       OneOf("log-level", "Log", "LEVEL", {"debug", "info", "warning", "error"}, &S::log_level,
             "Minimum level to log: debug, info, warning or error."),
       OneOf("log-format", "Log", "FORMAT", {"logfmt", "json"}, &S::log_format,

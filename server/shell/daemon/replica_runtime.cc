@@ -12,6 +12,7 @@
 #include "server/node/datadir/node_files.h"
 #include "server/shell/config/ignored_settings.h"
 #include "server/shell/os/system_host.h"
+#include "server/shell/rpc/remote_access.h"
 
 namespace lockstep::server {
 
@@ -113,7 +114,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       .log = &log_,
       .certificates = [&certificates =
                            dependencies.certificates] { return certificates.Describe(); },
-      .pin_value_files = [this] { return store_.state().PinValueFiles(); }};
+      .pin_value_files = [this] { return store_.state().PinValueFiles(); },
+      .remote_access = [this](bool uses_tls) { return LoadRemoteAccess(settings_, uses_tls); }};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

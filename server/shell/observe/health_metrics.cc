@@ -97,9 +97,37 @@ void AddPeerPortRisk(const v1::PeerPortRisk& risk, Scrape& scrape) {
                has(v1::PeerPortRisk::SHARED_CA));
 }
 
+void AddStandby(const v1::StandbyStatus& standby, Scrape& scrape) {
+  using Standby = v1::StandbyStatus;
+  scrape.Gauge("lockstep_standby", "1 if the cluster is a standby.",
+               standby.mode() == Standby::SEEDING || standby.mode() == Standby::FOLLOWING);
+  scrape.Gauge("lockstep_fenced",
+               "1 if the cluster is fenced, because another one takes its writes.",
+               standby.mode() == Standby::FENCED);
+  scrape.Gauge("lockstep_switchover_unfinished",
+               "1 if a switchover has begun, and is neither finished nor undone.",
+               standby.switching());
+  scrape.Gauge("lockstep_standby_diverged",
+               "1 if the cluster is known to differ from the one that it follows or replays to.",
+               !standby.divergence().empty());
+  if (!standby.has_lag_ns()) {
+    return;
+  }
+  scrape.Gauge(
+      "lockstep_standby_lag_seconds",
+      "On the leader of a standby or a replay: the copy has every write that is at least this old.",
+      SecondsOf(standby.lag_ns()));
+  const auto [low, high] = std::minmax({standby.revision(), standby.other_revision()});
+  const bool is_ahead = standby.mode() != Standby::REPLAYING && standby.revision() == high;
+  scrape.Gauge("lockstep_standby_lag_revisions",
+               "On that leader: the revisions that the copy is known to lack.",
+               is_ahead ? 0 : high - low);
+}
+
 }  // namespace
 
 void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
+  AddStandby(status.standby(), scrape);
   AddMemberHealth(status, scrape);
   AddQuorum(status, scrape);
   AddDisk(status, scrape);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/tls.h"
+#include "server/shell/rpc/remote_access.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -92,6 +93,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(certificates->outgoing_, OutgoingTls::Load(settings));
+  LOCKSTEP_RETURN_IF_ERROR(LoadRemoteAccess(settings, HasRemoteTlsSettings(settings)).status());
   certificates->Inspect();
   return certificates;
 }

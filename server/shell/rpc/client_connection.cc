@@ -172,6 +172,8 @@ void ClientCall::AddRequest(const google::protobuf::MessageLite& message) {
   AppendMessage(message, &request_);
 }
 
+void ClientCall::AddRequest(std::string_view serialized) { AppendMessage(serialized, &request_); }
+
 void ClientCall::DeliverMessages() {
   std::size_t consumed = 0;
   std::array<char, Prefix::kBytes> bytes;

@@ -41,6 +41,7 @@ class ClientCall {
   void WantHeader(std::string name) { wanted_name_ = std::move(name); }
   // Appends a message for a client-streaming method. All messages are sent together.
   void AddRequest(const google::protobuf::MessageLite& message);
+  void AddRequest(std::string_view serialized);
 
   // Passes each message of a server-streaming method to `on_message` instead of response(). The callback must not begin
   // or end calls.

@@ -110,7 +110,7 @@ using AddCommand = void(CLI::App& app, CommandSet& commands);
 AddCommand AddAlarm, AddApply, AddAuth, AddBundle, AddCas, AddCert, AddCompact, AddCompletion,
     AddDelete, AddDoctor, AddDowngrade, AddElect, AddExport, AddGet, AddHistory, AddImport,
     AddLeader, AddLease, AddLock, AddMember, AddPut, AddPutIfAbsent, AddRecover, AddRole,
-    AddSession, AddSnapshot, AddStatus, AddTop, AddTxn, AddUsage, AddUser, AddWatch;
+    AddSession, AddSnapshot, AddStandby, AddStatus, AddTop, AddTxn, AddUsage, AddUser, AddWatch;
 
 // --help lists the commands in this order.
 inline constexpr AddCommand* kCommands[] = {
@@ -129,6 +129,7 @@ inline constexpr AddCommand* kCommands[] = {
     AddElect,        // lock.cc
     AddExport,       // export.cc
     AddImport,       // import.cc
+    AddStandby,      // standby.cc
     AddStatus,       // status.cc
     AddDoctor,       // doctor.cc
     AddUsage,        // usage.cc

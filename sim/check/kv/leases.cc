@@ -382,7 +382,9 @@ class LatenessChecker : public Checker {
         overdue = overdue.value_or(id);
       }
     }
-    CheckOverdue(node, overdue);
+    // As in etcd, no lease expires during a CORRUPT alarm.
+    const bool is_frozen = reference().auth().AlarmRefuses(kv::ExpireLeases()).has_value();
+    CheckOverdue(node, is_frozen ? std::nullopt : overdue);
   }
 
   // A member's estimate of cluster time may trail by up to an election timeout.

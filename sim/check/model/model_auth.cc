@@ -182,6 +182,7 @@ ModelAuth::Error ModelAuth::AlarmRefuses(const kv::Command& command) const {
   const bool writes = transact != nullptr
                           ? kv::CanWrite(*transact)
                           : grants || std::holds_alternative<kv::RevokeLease>(command) ||
+                                std::holds_alternative<kv::ExpireLeases>(command) ||
                                 std::holds_alternative<kv::Compact>(command);
   Error error;
   for (const kv::Alarm& alarm : alarms) {

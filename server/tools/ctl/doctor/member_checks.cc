@@ -199,6 +199,33 @@ void CheckAlarms(const v1::StatusResponse& view, Findings* found) {
   }
 }
 
+// Only a leader reports the lag.
+void CheckStandby(const v1::StandbyStatus& standby, Findings* found) {
+  const std::string other = Quoted(absl::StrJoin(standby.urls(), ","));
+  if (standby.switching()) {
+    found->push_back({&findings::kSwitchoverUnfinished, 0,
+                      absl::StrCat("the switchover with ", other,
+                                   " is unfinished, so neither cluster may accept writes"),
+                      "Run 'lockstepctl standby switchover' again, or add --undo (standby.md)."});
+  }
+  if (!standby.divergence().empty()) {
+    found->push_back(
+        {&findings::kStandbyDiverged, 0,
+         absl::StrCat("this cluster differs from ", other,
+                      ", and nothing is copied: ", Quoted(standby.divergence())),
+         "Decide which of the two has the right data, and fill the other one again (standby.md)."});
+  } else if (standby.lag_ns() > kStandbyLag.ns) {
+    found->push_back(
+        {&findings::kStandbyLagging, 0,
+         absl::StrCat("the copy between this cluster and ", other,
+                      " may lack the writes of the last ", FormatDuration({standby.lag_ns()}),
+                      standby.error().empty() ? "" : ": " + Quoted(standby.error())),
+         "Run 'lockstepctl standby status'. Without an error, the copy is still loading a "
+         "snapshot, or is "
+         "slower than the writes (standby.md)."});
+  }
+}
+
 void CheckPeerPorts(const Responses& members, Findings* found) {
   std::map<v1::PeerPortRisk::Cause, std::vector<std::uint64_t>> by_cause;
   for (const v1::StatusResponse* const status : members) {
@@ -299,6 +326,7 @@ Findings CheckMembers(const Survey& survey) {
     }
   }
   CheckAlarms(*view, &found);
+  CheckStandby(view->standby(), &found);
   CheckPeerPorts(members, &found);
   CompareDigests(members, &found);
   CompareVersionsAndSettings(members, &found);

@@ -1,0 +1,285 @@
+#include "server/node/standby/follower.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/standby/codec.h"
+#include "server/node/standby/replicator.h"
+#include "server/node/standby/seed.h"
+
+namespace lockstep::server::standby {
+namespace {
+
+// A poll waits this long for the source's revision, so that it can measure the lag at once.
+constexpr Duration kLagWait = Milliseconds(200);
+constexpr Duration kUndoTimeout = Seconds(10);
+constexpr std::size_t kLeasesPerEntry = 4096;
+
+// The auth revision of etcd 3.4 is unknown, but then it has no users.
+bool HaveSameUsers(const kv::AuthRow& theirs, const kv::AuthRow& ours) {
+  return theirs == ours || (theirs.revision == 0 && !ours.is_enabled);
+}
+
+// Returns the changes that turn `ours` into `theirs`.
+std::vector<kv::GrantLease> LeaseChanges(const LeaseTtls& ours, const LeaseTtls& theirs) {
+  std::vector<kv::GrantLease> changes;
+  for (const auto& [lease, time_to_live] : theirs) {
+    if (const auto own = ours.find(lease); own == ours.end() || own->second != time_to_live) {
+      changes.push_back({lease, time_to_live});
+    }
+  }
+  for (const auto& [lease, time_to_live] : ours) {
+    if (!theirs.contains(lease)) {
+      changes.push_back({lease, Duration()});
+    }
+  }
+  return changes;
+}
+
+// A lease that still has keys here stays.
+absl::Status SetLeases(const Local& local, const LeaseTtls& theirs) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls ours, local.Leases());
+  std::vector<kv::GrantLease> changes = LeaseChanges(ours, theirs);
+  while (!changes.empty()) {
+    const auto first =
+        changes.end() - std::min<std::ptrdiff_t>(std::ssize(changes), kLeasesPerEntry);
+    LOCKSTEP_RETURN_IF_ERROR(local.Execute({.action = kv::StandbyCommand::Action::kSetLeases,
+                                            .data = kv::EncodeLeases({first, changes.end()})}));
+    changes.erase(first, changes.end());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckNoOtherFence(const RemoteState& source, std::uint64_t own) {
+  if (source.is_standby) {
+    return absl::FailedPreconditionError("the source is a standby itself");
+  }
+  return std::ranges::all_of(source.fences,
+                             [own](std::uint64_t fence) { return HaveSameOwner(fence, own); })
+             ? absl::OkStatus()
+             : absl::FailedPreconditionError(
+                   "the source has a CORRUPT alarm or a fence that is not this cluster's: another "
+                   "standby may have taken over");
+}
+
+absl::Status FinishUndo(const Member& source, LocalState* state) {
+  // Also if the fence is not there, since its request may still arrive. A Lockstep source will then ignore it.
+  LOCKSTEP_RETURN_IF_ERROR(source.SetFence(state->fence(), false));
+  Link link = state->link;
+  link.set_switchover(Link::NONE);
+  LOCKSTEP_RETURN_IF_ERROR(source.local().SetState(state, state->mode(), link));
+  source.local().node().log->Write(LogLevel::kWarning, "switchover-undone");
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+Follower::Follower(const Local& local, const Link& link)
+    : Worker(local, link),
+      local_(local.Or([this] { return is_stopping_.load(); })),
+      replicator_(local.node().environment->Spawn(
+          "standby-copy", [this, link] { ReplicateUntilStopped(Remote(link)); })) {}
+
+void Follower::ReplicateUntilStopped(Remote remote) {
+  constexpr Duration kPauseMax = Seconds(5);
+  for (Duration pause = kRetryPause;;) {
+    const Instant began = local_.node().Now();
+    const absl::StatusOr<Member> source = remote.Connect(local_);
+    const absl::Status status = source.ok() ? Replicate(*source) : source.status();
+    if (local_.is_canceled()()) {
+      return;
+    }
+    if (!NeedsNewWatch(status)) {
+      progress_.Update(
+          [&](auto& progress) { progress.copy_error = std::string(status.message()); });
+      remote.Abandon();
+      Report(local_, status);
+    }
+    // An attempt may download a snapshot, so those that keep failing here must be rare.
+    const bool has_worked = !source.ok() || local_.node().Now() - began > kPauseMax;
+    pause = has_worked ? kRetryPause / 4 : std::min(pause * 2, kPauseMax);
+    if (!local_.Sleep(source.ok() ? pause : kRetryPause).ok()) {
+      return;
+    }
+  }
+}
+
+absl::StatusOr<Instant> Follower::Poll(const Local& local) {
+  const Instant began = local.node().Now();
+  LOCKSTEP_ASSIGN_OR_RETURN(const Member source, remote_.Connect(local));
+  progress_.Update([&](auto& progress) { progress.other_revision = source.revision(); });
+  local.Within(kLagWait).AwaitRevision(source.revision()).IgnoreError();
+  LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
+  if (!state.is_standby()) {
+    return Instant::Never();
+  }
+  if (state.link.switchover() == Link::UNDOING) {
+    LOCKSTEP_RETURN_IF_ERROR(FinishUndo(source, &state));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, LiftOwnFences(source, state));
+  if (state.mode() == kv::ClusterMode::kSeeding) {
+    return began + kRetryPause;
+  }
+  if (local.node().Now() >= next_lease_poll_) {
+    const Instant start = local.node().Now();
+    LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_));
+    LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
+    // Very many leases must not keep the two clusters busy.
+    next_lease_poll_ = start + std::min((local.node().Now() - start) * 5, Seconds(30));
+  }
+  MeasureLag(began, source.revision(), state.revision);
+  if (state.compacted <= source.revision()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const Revision compacted, source.CompactedRevision(state.compacted));
+    if (compacted > state.compacted && compacted <= state.revision) {
+      LOCKSTEP_RETURN_IF_ERROR(local.Compact(compacted));
+    }
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool hurries, ContinueComparison(source));
+  return hurries ? began : began + kPollInterval;
+}
+
+absl::Status Follower::CopyUsersIfChanged(const Member& source, const kv::AuthRow& theirs,
+                                          const kv::AuthRow& ours) {
+  if (is_copying_users_ || HaveSameUsers(theirs, ours)) {
+    return absl::OkStatus();
+  }
+  // `ours` may be from before a copy that has just ended.
+  if (std::exchange(users_task_, nullptr) != nullptr) {
+    return users_error_;
+  }
+  is_copying_users_ = true;
+  users_task_ =
+      local_.node().environment->Spawn("standby-users", [this, from = source.With(local_)] {
+        users_error_ = CopyUsers(from);
+        is_copying_users_ = false;
+      });
+  return absl::OkStatus();
+}
+
+// Does all that is possible before the fence.
+absl::Status Follower::Prepare(Member& source, const LocalState& state) {
+  const Local& local = source.local();
+  if (!source.can_be_fenced()) {
+    return absl::FailedPreconditionError(
+        "the source runs a release of Lockstep that cannot be fenced: upgrade it to 0.5 or later");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, LiftOwnFences(source, state));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
+  if (is_copying_users_ || !HaveSameUsers(theirs.auth, state.auth)) {
+    return NotReady("the standby is still copying the source's users and roles");
+  }
+  if (state.link.switchover() == Link::BEGUN) {
+    return absl::OkStatus();  // the source may be fenced already
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckCompared());
+  LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_));
+  LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
+  LOCKSTEP_RETURN_IF_ERROR(source.Refresh());
+  if (!local.Within(kLagWait * 2).AwaitRevision(source.revision()).ok()) {
+    return NotReady(absl::StrCat("the standby is at revision ",
+                                 local.node().dispatcher->revision().value,
+                                 ", behind the source's revision ", source.revision().value));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Follower::Switchover(const Local& local, Duration fence_timeout) {
+  LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.SettledState());
+  if (state.mode() != kv::ClusterMode::kFollowing) {
+    return absl::FailedPreconditionError("the standby is still loading the source's snapshot");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(Member source, remote_.Connect(local));
+  LOCKSTEP_RETURN_IF_ERROR(Prepare(source, state));
+  if (state.link.switchover() != Link::BEGUN) {
+    if (state.link.attempts() == kAttemptsMax) {
+      return absl::FailedPreconditionError("this cluster has begun too many switchovers");
+    }
+    Link link = state.link;
+    link.set_switchover(Link::BEGUN);
+    link.set_attempts(link.attempts() + 1);
+    LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, state.mode(), link));
+  }
+  const Instant began = local.node().Now();
+  local.node().log->Write(LogLevel::kWarning, "switchover-begun", {{"other", source.address()}});
+  const absl::Status status = FenceAndTakeOver(source.With(local.Within(fence_timeout)), state);
+  if (status.ok()) {
+    local.node().log->Write(LogLevel::kWarning, "switchover-finished",
+                            {{"revision", local.node().dispatcher->revision()},
+                             {"fenced_ms", local.node().Now() - began}});
+    return status;
+  }
+  const std::string cause = absl::IsCancelled(status) && !local.is_canceled()()
+                                ? "it has exceeded --fence-timeout"
+                                : std::string(status.message());
+  if (!UndoTakeOver(local.Within(kUndoTimeout)).ok()) {
+    return absl::UnknownError(absl::StrCat("the switchover was interrupted: ", cause));
+  }
+  if (IsDiverged(status)) {
+    Report(local, status);
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat("the switchover was undone, and the source accepts writes: ", cause));
+}
+
+absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
+  const Local local = source.local();
+  LOCKSTEP_RETURN_IF_ERROR(source.SetFence(state.fence(), true));
+  LOCKSTEP_RETURN_IF_ERROR(source.Refresh());
+  progress_.Update([&](auto& progress) { progress.other_revision = source.revision(); });
+  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, source.State());
+  // etcd accepts any number of fences, so two standbys may have raised theirs.
+  LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
+  if (std::ranges::find(theirs.fences, state.fence()) == theirs.fences.end()) {
+    return absl::FailedPreconditionError("the fence at the source was lifted");
+  }
+  // An ID may have been granted again with another TTL, so none is taken as known.
+  LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases({}));
+  LOCKSTEP_RETURN_IF_ERROR(local.AwaitRevision(source.revision()));
+  LOCKSTEP_RETURN_IF_ERROR(CompareLastChange(source, source.revision()));
+  LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
+  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls ours, local.Leases());
+  if (const std::vector<kv::GrantLease> left = LeaseChanges(ours, known_leases_); !left.empty()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the source has keys with the lease ", absl::Hex(left.front().lease.value),
+                     ", but not that lease: put or delete those keys there"));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(state, local.State());
+  if (!HaveSameUsers(theirs.auth, state.auth)) {
+    return absl::FailedPreconditionError(
+        "the source's users or roles have just changed: try again");
+  }
+  if (state.mode() != kv::ClusterMode::kFollowing || !state.link.divergence().empty()) {
+    return absl::FailedPreconditionError("the standby has stopped following");
+  }
+  Link link = state.link;
+  link.clear_urls();
+  link.set_switchover(Link::FINISHED);
+  return local.SetState(&state, kv::ClusterMode::kActive, link, {.at_revision = source.revision()});
+}
+
+absl::Status UndoTakeOver(const Local& local) {
+  LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.SettledState());
+  if (!state.is_standby()) {
+    return absl::FailedPreconditionError("the switchover has finished, and cannot be undone");
+  }
+  if (state.link.switchover() == Link::BEGUN) {
+    Link link = state.link;
+    link.set_switchover(Link::UNDOING);
+    LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, state.mode(), link));
+  }
+  if (state.link.switchover() != Link::UNDOING) {
+    return absl::OkStatus();
+  }
+  const absl::StatusOr<Member> source = Remote(state.link).Connect(local);
+  const absl::Status status = source.ok() ? FinishUndo(*source, &state) : source.status();
+  return status.ok() ? status
+                     : absl::UnknownError(absl::StrCat("the source may still be fenced, and the "
+                                                       "standby keeps trying to lift the fence: ",
+                                                       status.message()));
+}
+
+}  // namespace lockstep::server::standby

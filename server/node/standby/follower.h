@@ -1,0 +1,46 @@
+// The leader of a standby: it copies the source's revisions, polls what no watch reports, and takes over.
+
+#ifndef LOCKSTEP_SERVER_NODE_STANDBY_FOLLOWER_H_
+#define LOCKSTEP_SERVER_NODE_STANDBY_FOLLOWER_H_
+
+#include <atomic>
+#include <memory>
+
+#include "absl/status/status.h"
+#include "server/node/standby/worker.h"
+
+namespace lockstep::server::standby {
+
+class Follower final : public Worker {
+ public:
+  Follower(const Local& local, const Link& link);
+  ~Follower() override { is_stopping_ = true; }
+
+  absl::Status Switchover(const Local& local, Duration fence_timeout) override;
+
+ private:
+  absl::StatusOr<Instant> Poll(const Local& local) override;
+  void ReplicateUntilStopped(Remote remote);
+  // Starts to copy the users if they differ. Returns the error of the last copy.
+  absl::Status CopyUsersIfChanged(const Member& source, const kv::AuthRow& theirs,
+                                  const kv::AuthRow& ours);
+  absl::Status Prepare(Member& source, const LocalState& state);
+  absl::Status FenceAndTakeOver(Member source, LocalState state);
+
+  std::atomic<bool> is_stopping_ = false;
+  const Local local_;
+  LeaseTtls known_leases_;
+  Instant next_lease_poll_;
+  std::atomic<bool> is_copying_users_ = false;
+  absl::Status users_error_;  // owned by users_task_ while is_copying_users_
+  // Declared last, because they use the other members.
+  std::unique_ptr<net::Task> users_task_;
+  std::unique_ptr<net::Task> replicator_;
+};
+
+// Makes sure that the last switchover cannot finish, and lifts its fence. Fails if it has finished.
+absl::Status UndoTakeOver(const Local& local);
+
+}  // namespace lockstep::server::standby
+
+#endif  // LOCKSTEP_SERVER_NODE_STANDBY_FOLLOWER_H_

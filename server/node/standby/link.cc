@@ -1,0 +1,104 @@
+#include "server/node/standby/link.h"
+
+#include "absl/strings/cord.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "server/node/base/address.h"
+
+namespace lockstep::server::standby {
+namespace {
+
+constexpr char kNotReadyPayload[] = "lockstep/not-ready";
+
+v1::StandbyStatus::Mode ModeOf(kv::ClusterMode mode, const Link& link) {
+  switch (mode) {
+    case kv::ClusterMode::kSeeding:
+      return v1::StandbyStatus::SEEDING;
+    case kv::ClusterMode::kFollowing:
+      return v1::StandbyStatus::FOLLOWING;
+    case kv::ClusterMode::kFenced:
+      return v1::StandbyStatus::FENCED;
+    case kv::ClusterMode::kActive:
+      break;
+  }
+  return IsReplaying(mode, link) ? v1::StandbyStatus::REPLAYING : v1::StandbyStatus::ACTIVE;
+}
+
+}  // namespace
+
+absl::Status NotReady(const std::string& text) {
+  absl::Status status = absl::UnavailableError(text);
+  status.SetPayload(kNotReadyPayload, absl::Cord());
+  return status;
+}
+
+bool IsNotReady(const absl::Status& status) {
+  return status.GetPayload(kNotReadyPayload).has_value();
+}
+
+std::string QuoteKey(std::string_view key) {
+  constexpr std::size_t kBytesMax = 200;
+  return absl::StrCat("\"", absl::CHexEscape(std::string(key.substr(0, kBytesMax))),
+                      key.size() > kBytesMax ? "\"..." : "\"");
+}
+
+absl::StatusOr<Endpoints> EndpointsOf(const Link& link) {
+  constexpr int kUrlsMax = 64;
+  if (link.urls().empty() || link.urls_size() > kUrlsMax) {
+    return absl::InvalidArgumentError(absl::StrCat("expected 1 to ", kUrlsMax, " URLs"));
+  }
+  Endpoints endpoints{.addresses = {}, .uses_tls = link.urls(0).starts_with("https://")};
+  for (absl::string_view url : link.urls()) {
+    if (url.find('@') != absl::string_view::npos) {
+      return absl::InvalidArgumentError(
+          "a URL must not have credentials: put them in standby-user-file on each member");
+    }
+    if (!absl::ConsumePrefix(&url, endpoints.uses_tls ? "https://" : "http://")) {
+      return absl::InvalidArgumentError("all URLs must begin with http://, or all with https://");
+    }
+    const absl::StatusOr<Address> address = ParseAddress(std::string(url));
+    if (!address.ok()) {
+      return address.status();
+    }
+    endpoints.addresses.push_back(address->ToString());
+  }
+  return endpoints;
+}
+
+bool IsReplaying(kv::ClusterMode mode, const Link& link) {
+  return !link.urls().empty() &&
+         (mode == kv::ClusterMode::kActive || mode == kv::ClusterMode::kFenced);
+}
+
+v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revision,
+                                  const StandbyProgress::Values& progress, Instant now) {
+  Link link;
+  link.ParseFromString(state.link);
+  v1::StandbyStatus status;
+  status.set_mode(ModeOf(state.mode, link));
+  status.set_revision(revision.value);
+  if (link.urls().empty()) {
+    return status;
+  }
+  *status.mutable_urls() = link.urls();
+  status.set_other_is_etcd(link.origin() == 0);
+  status.set_switching(link.switchover() == Link::BEGUN || link.switchover() == Link::UNDOING);
+  status.set_divergence(link.divergence());
+  if (!progress.began) {
+    return status;
+  }
+  status.set_other_revision(progress.other_revision.value);
+  status.set_lag_ns((now - progress.caught_up_to.value_or(*progress.began)).ns);
+  status.set_has_caught_up(progress.caught_up_to.has_value());
+  status.set_error(progress.copy_error.empty() ? progress.poll_error : progress.copy_error);
+  if (progress.compared_at) {
+    status.set_compared_age_ns((now - *progress.compared_at).ns);
+    status.set_compared_keys(progress.compared_keys);
+  }
+  status.set_comparing(progress.is_comparing);
+  status.set_snapshot_bytes_left(progress.snapshot_bytes_left);
+  return status;
+}
+
+}  // namespace lockstep::server::standby

@@ -1,0 +1,218 @@
+#include "server/node/standby/operations.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "core/kv/machine/recovered_state.h"
+#include "core/kv/standby/codec.h"
+#include "server/node/standby/remote.h"
+#include "storage/recovery.h"
+
+namespace lockstep::server::standby {
+namespace {
+
+using Mode = kv::ClusterMode;
+
+// A promotion does not wait longer for a source that may be lost.
+constexpr Duration kSourceProbeTimeout = Seconds(4);
+
+absl::Status Refuse(const std::string& text) { return absl::FailedPreconditionError(text); }
+
+// Keeps what outlasts a link.
+Link NewLink(const LocalState& state, const v1::LinkRequest& request) {
+  Link link;
+  *link.mutable_urls() = request.urls();
+  link.set_attempts(state.link.attempts());
+  link.set_last_fence(state.link.last_fence());
+  return link;
+}
+
+// Far beyond any log index, and unlikely to be near the source's own offset.
+std::uint64_t DrawNumberOffset(const Local& local) {
+  constexpr std::uint64_t kLeast = std::uint64_t{1} << 50;
+  return kLeast + local.node().environment->RandomNumber() % (7 * kLeast);
+}
+
+absl::Status CheckMayFollow(const LocalState& state) {
+  if (IsReplaying(state.mode(), state.link)) {
+    return Refuse(
+        "this cluster replays to etcd: finish that with 'lockstepctl standby switchover'");
+  }
+  if (state.mode() == Mode::kActive && state.revision > Revision{1}) {
+    return Refuse(
+        absl::StrCat("this cluster is at revision ", state.revision.value,
+                     ", but only an empty or fenced one can become a standby: start its members on "
+                     "empty data directories"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckSource(const Member& source, const Link& link, const LocalState& state) {
+  if (link.origin() == state.origin) {
+    return Refuse("the URLs lead to this cluster itself");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, source.State());
+  if (state.is_standby()) {
+    const bool is_same =
+        link.cluster_id() == state.link.cluster_id() && link.origin() == state.link.origin();
+    return is_same ? absl::OkStatus()
+                   : Refuse(absl::StrCat(
+                         "this cluster follows another source, at ",
+                         absl::StrJoin(state.link.urls(), ","),
+                         ": to change that, start its members on empty data directories"));
+  }
+  if (theirs.is_standby || !theirs.fences.empty()) {
+    return Refuse(
+        "the source accepts no writes: it is a standby, is fenced, or has a CORRUPT alarm");
+  }
+  return absl::OkStatus();
+}
+
+// As after a recovery, a token of the source may have lost its permissions in a change that the standby lacks.
+absl::Status RevokeJwts(const Local& local) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<kv::Row> rows,
+                            local.Inspect([](const kv::Machine& machine) {
+                              std::vector<kv::Row> all;
+                              machine.auth().rows().AddTo(all);
+                              return all;
+                            }));
+  kv::AuthRows auth;
+  for (const kv::Row& row : rows) {
+    kv::ReadAuthRow(row, auth);
+  }
+  if (auth.users.empty()) {
+    return absl::OkStatus();
+  }
+  kv::RevokeJwts(auth);
+  return local.Execute(
+      {.action = kv::StandbyCommand::Action::kSetAuth, .data = kv::EncodeUsersAndRoles(auth)});
+}
+
+absl::StatusOr<LocalState> LinearizableState(const Local& local) {
+  LOCKSTEP_RETURN_IF_ERROR(local.Read({.keys = {}, .auth = kv::AuthQuery()}).status());
+  return local.State();
+}
+
+v1::SourceState SourceStateOf(const LocalState& state) {
+  v1::SourceState source;
+  source.set_origin(state.origin);
+  source.set_revision(state.revision.value);
+  source.set_is_standby(state.is_standby());
+  if (state.mode() == Mode::kFenced) {
+    source.add_fences(state.link.last_fence());
+  }
+  source.set_auth_enabled(state.auth.is_enabled);
+  source.set_auth_revision(state.auth.revision);
+  return source;
+}
+
+}  // namespace
+
+absl::Status Follow(const Local& local, LocalState state, const v1::LinkRequest& request) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckMayFollow(state));
+  Remote remote(NewLink(state, request));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Member source, remote.Connect(local));
+  Link link = remote.link();
+  LOCKSTEP_RETURN_IF_ERROR(CheckSource(source, link, state));
+  if (state.is_standby()) {
+    link.set_switchover(state.link.switchover());
+    link.set_seed_compacted(state.link.seed_compacted());
+    return local.SetState(&state, state.mode(), link);
+  }
+  const bool is_empty = state.revision == Revision{1};
+  LOCKSTEP_RETURN_IF_ERROR(local.SetState(
+      &state, is_empty ? Mode::kSeeding : Mode::kFollowing, link,
+      {.at_revision = state.revision,
+       .number_offset = state.mode() == Mode::kActive ? DrawNumberOffset(local) : 0}));
+  local.node().log->Write(LogLevel::kWarning, "standby-following",
+                          {{"source", absl::StrJoin(link.urls(), ",")}});
+  return absl::OkStatus();
+}
+
+absl::Status Replay(const Local& local, LocalState state, const v1::LinkRequest& request) {
+  if (state.mode() != Mode::kActive) {
+    return Refuse("only a cluster that accepts writes can begin or stop a replay");
+  }
+  const Link link = NewLink(state, request);
+  LOCKSTEP_RETURN_IF_ERROR(link.urls().empty() ? absl::OkStatus() : EndpointsOf(link).status());
+  return local.SetState(&state, Mode::kActive, link);
+}
+
+absl::Status Promote(const Local& local, LocalState state,
+                     const v1::PromoteStandbyRequest& request) {
+  if (state.mode() == Mode::kActive) {
+    return absl::OkStatus();
+  }
+  if (state.mode() == Mode::kSeeding) {
+    return Refuse(
+        "the standby has loaded only part of a snapshot, and cannot be promoted: restore a backup");
+  }
+  if (!request.force() && state.mode() == Mode::kFenced) {
+    return Refuse(
+        "this cluster is fenced, and another one may have taken over its writes. If that is lost "
+        "or "
+        "stopped for certain, add --force");
+  }
+  if (!request.force() && Remote(state.link).Connect(local.Within(kSourceProbeTimeout)).ok()) {
+    return Refuse(
+        "the source responds, so both clusters would accept writes: use 'lockstepctl standby "
+        "switchover', or stop the source first. --force promotes anyway");
+  }
+  if (state.mode() == Mode::kFollowing) {
+    LOCKSTEP_RETURN_IF_ERROR(RevokeJwts(local));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(state, local.SettledState());
+  const Revision last = state.revision;
+  // Clients may have seen later revisions of the other cluster.
+  LOCKSTEP_RETURN_IF_ERROR(
+      local.SetState(&state, Mode::kActive, NewLink(state, {}),
+                     {.at_revision = last, .compact_to = {last.value + storage::kNumbersSkipped}}));
+  local.node().log->Write(LogLevel::kWarning, "standby-promoted",
+                          {{"last_revision", last}, {"revision", state.revision}});
+  return absl::OkStatus();
+}
+
+absl::StatusOr<v1::SourceState> Describe(const Local& local,
+                                         const v1::DescribeSourceRequest& request) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, LinearizableState(local));
+  v1::SourceState source = SourceStateOf(state);
+  if (request.with_leases()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls leases, local.Leases());
+    for (const auto& [lease, time_to_live] : leases) {
+      v1::SourceState::Lease& added = *source.add_leases();
+      added.set_id(Signed(lease.value));
+      added.set_time_to_live_ns(time_to_live.ns);
+    }
+  }
+  return source;
+}
+
+absl::StatusOr<v1::SourceState> Fence(const Local& local, const v1::FenceRequest& request) {
+  LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, LinearizableState(local));
+  const std::uint64_t fence = request.fence();
+  const std::uint64_t last = state.link.last_fence();
+  const bool is_owner = HaveSameOwner(fence, last);
+  const bool is_fenced = state.mode() == Mode::kFenced;
+  // A request may arrive after its own undo, or after a later one.
+  const bool is_late = is_owner && (is_fenced ? fence < last : fence <= last);
+  const bool is_free = state.link.urls().empty() && (!is_fenced || is_owner);
+  if (is_late || !is_free || state.cluster_version < raft::kRulesWithStandby) {
+    if (request.lift()) {
+      return SourceStateOf(state);
+    }
+    return Refuse(is_late    ? "the fence was lifted"
+                  : !is_free ? "the cluster is a standby, replays to etcd, or has another fence"
+                             : "the cluster version is too low for a fence: upgrade all members");
+  }
+  Link link = NewLink(state, {});
+  link.set_last_fence(fence);
+  LOCKSTEP_RETURN_IF_ERROR(
+      local.SetState(&state, request.lift() ? Mode::kActive : Mode::kFenced, link));
+  local.node().log->Write(LogLevel::kWarning, request.lift() ? "fence-lifted" : "fenced");
+  return SourceStateOf(state);
+}
+
+}  // namespace lockstep::server::standby

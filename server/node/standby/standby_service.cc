@@ -1,0 +1,282 @@
+#include "server/node/standby/standby_service.h"
+
+#include <filesystem>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/standby/follower.h"
+#include "server/node/standby/operations.h"
+#include "server/node/standby/replayer.h"
+#include "server/node/standby/seed.h"
+
+namespace lockstep::server::standby {
+namespace {
+
+constexpr std::size_t kWaitingMax = 64;
+constexpr Duration kUpdateRetryPause = Milliseconds(100);
+constexpr Duration kFenceTimeoutMax = Seconds(3600);
+
+net::Error ErrorOfRequest(const absl::Status& status) {
+  const std::string text(status.message());
+  if (absl::IsUnknown(status) || absl::IsCancelled(status) || text.starts_with(kLocalErrorPrefix)) {
+    return net::UnknownError(text);
+  }
+  return IsNotReady(status) ? net::NativeError(Reason::kNotReady, text) : net::InvalidError(text);
+}
+
+void FailCall(CallPtr& call, ReplyResult reply) {
+  call->reply = std::move(reply);
+  ReturnCall(call, &UnaryCall::FailIfError);
+}
+
+Refusal NotLeader(NodeId leader) {
+  return {
+      .kind = RefusalKind::kNotLeader, .leader = leader, .text = "this member is not the leader"};
+}
+
+absl::Status ServeStandbyStatus(CallPtr& call) {
+  RespondFromStatus(call, [](UnaryCall& done, const Status& status) {
+    if (status.role != Role::kLeader || status.summary.applied_term != status.term) {
+      done.reply = NotLeader(status.leader);
+      done.FailIfError();
+      return;
+    }
+    done.Succeed(DescribeStandby(status.standby, status.summary.revision,
+                                 done.node.dispatcher->standby_progress().Get(), done.node.Now()));
+  });
+  return absl::OkStatus();
+}
+
+absl::Status HasDiverged(const Link& link) {
+  return absl::FailedPreconditionError("the two clusters have diverged: " + link.divergence());
+}
+
+absl::Status NoLink() {
+  return absl::FailedPreconditionError(
+      "this cluster is no standby, and replays to no etcd cluster");
+}
+
+absl::Status Undo(const Local& local, const LocalState& state) {
+  if (state.link.urls().empty() && state.link.switchover() != Link::FINISHED) {
+    return NoLink();
+  }
+  return state.is_standby() ? UndoTakeOver(local) : UndoHandOver(local);
+}
+
+template <class Request>
+absl::StatusOr<Request> ParseStandbyRequest(const UnaryCall& call) {
+  Request request;
+  if (!request.ParseFromString(call.request)) {
+    return absl::InvalidArgumentError("the request is not a valid message for this method");
+  }
+  return request;
+}
+
+}  // namespace
+
+StandbyService::StandbyService(const ServiceContext* node)
+    : node_(*node), monitor_(node->environment->NewMonitor()) {}
+
+template <class Request, class Operation>
+Rpc StandbyService::OperatorRpc(const char* path, Operation operation) {
+  const auto serve = [this, operation](const Local& local, const Request& request) -> Response {
+    LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
+    if (state.cluster_version < raft::kRulesWithStandby) {
+      return NotReady("the cluster version is too low for a standby: upgrade all members");
+    }
+    LOCKSTEP_ASSIGN_OR_RETURN(state, local.SettledState());
+    LOCKSTEP_RETURN_IF_ERROR(UpdateWorker());
+    LOCKSTEP_RETURN_IF_ERROR(operation(local, state, request));
+    LOCKSTEP_ASSIGN_OR_RETURN(state, local.State());
+    return std::make_unique<v1::StandbyStatus>(
+        DescribeStandby(state.standby, state.revision, local.progress().Get(), node_.Now()));
+  };
+  const auto handle = [this, serve](CallPtr& call) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const Request request, ParseStandbyRequest<Request>(*call));
+    Enqueue({std::move(call), true,
+             [serve, request](const Local& local) { return serve(local, request); }});
+    return absl::OkStatus();
+  };
+  return {path, Access::kRoot, "Standby", handle, rpc::kSlow};
+}
+
+template <class Request, class Operation>
+Rpc StandbyService::SourceRpc(const char* path, Operation operation) {
+  const auto handle = [this, operation](CallPtr& call) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const Request request, ParseStandbyRequest<Request>(*call));
+    Enqueue({std::move(call), false, [operation, request](const Local& local) -> Response {
+               LOCKSTEP_ASSIGN_OR_RETURN(v1::SourceState state, operation(local, request));
+               return std::make_unique<v1::SourceState>(std::move(state));
+             }});
+    return absl::OkStatus();
+  };
+  return {path, Access::kRoot, "Standby", handle, rpc::kSlow};
+}
+
+RpcTable StandbyService::Rpcs() {
+  const auto without_worker = [this](auto operation) {
+    return [this, operation](const Local& local, const LocalState&, const auto& request) {
+      worker_.reset();
+      changes_seen_.reset();
+      LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.SettledState());
+      return operation(local, std::move(state), request);
+    };
+  };
+  using Empty = v1::StandbyStatusRequest;
+  return {
+      {"/lockstep.v1.Standby/Status", Access::kUser, "Standby", &ServeStandbyStatus, rpc::kSlow},
+      OperatorRpc<v1::LinkRequest>("/lockstep.v1.Standby/Follow", without_worker(&Follow)),
+      OperatorRpc<v1::LinkRequest>("/lockstep.v1.Standby/Replay", without_worker(&Replay)),
+      OperatorRpc<v1::PromoteStandbyRequest>("/lockstep.v1.Standby/Promote",
+                                             without_worker(&Promote)),
+      OperatorRpc<Empty>("/lockstep.v1.Standby/Compare",
+                         [this](const Local&, const LocalState& state, const Empty&) {
+                           if (worker_ == nullptr) {
+                             return state.link.urls().empty() ? NoLink() : HasDiverged(state.link);
+                           }
+                           worker_->CompareNow();
+                           return absl::OkStatus();
+                         }),
+      OperatorRpc<v1::SwitchoverRequest>("/lockstep.v1.Standby/Switchover",
+                                         [this](const Local& local, const LocalState& state,
+                                                const v1::SwitchoverRequest& request) {
+                                           return Switchover(local, state,
+                                                             {request.fence_timeout_ns()});
+                                         }),
+      OperatorRpc<Empty>("/lockstep.v1.Standby/UndoSwitchover",
+                         [](const Local& local, const LocalState& state, const Empty&) {
+                           return Undo(local, state);
+                         }),
+      SourceRpc<v1::DescribeSourceRequest>("/lockstep.v1.Standby/Describe", &Describe),
+      SourceRpc<v1::FenceRequest>("/lockstep.v1.Standby/Fence", &Fence),
+  };
+}
+
+absl::Status StandbyService::Switchover(const Local& local, const LocalState& state,
+                                        Duration fence_timeout) {
+  if (fence_timeout <= Duration() || fence_timeout > kFenceTimeoutMax) {
+    return absl::InvalidArgumentError("the fence timeout must be above 0, and at most an hour");
+  }
+  if (state.link.urls().empty()) {
+    return state.link.switchover() == Link::FINISHED ? absl::OkStatus() : NoLink();
+  }
+  return worker_ == nullptr ? HasDiverged(state.link) : worker_->Switchover(local, fence_timeout);
+}
+
+void StandbyService::Start() {
+  task_.emplace(*node_.environment, "standby", Duration(),
+                std::vector{&node_.dispatcher->standby_changes()}, [this] { return Poll(); });
+}
+
+void StandbyService::Stop() {
+  is_stopping_ = true;
+  task_.reset();
+  worker_.reset();
+  while (std::optional<Waiting> waiting = TakeWaiting()) {
+    FailCall(waiting->call, Unserved::kStopping);
+  }
+}
+
+void StandbyService::Enqueue(Waiting waiting) {
+  {
+    const net::MonitorLock lock(*monitor_);
+    if (!is_stopping_ && waiting_.size() < kWaitingMax) {
+      waiting_.push_back(std::exchange(waiting, {}));
+      has_waiting_ = true;
+    }
+  }
+  if (waiting.call != nullptr) {
+    FailCall(waiting.call, is_stopping_ ? Unserved::kStopping : Unserved::kQueueFull);
+  } else {
+    node_.dispatcher->standby_changes().Notify();
+  }
+}
+
+std::optional<StandbyService::Waiting> StandbyService::TakeWaiting() {
+  const net::MonitorLock lock(*monitor_);
+  if (waiting_.empty()) {
+    return std::nullopt;
+  }
+  std::optional<Waiting> first = std::move(waiting_.front());
+  waiting_.pop_front();
+  has_waiting_ = !waiting_.empty();
+  return first;
+}
+
+Local StandbyService::LocalOf(Term term) const {
+  return {&node_, term, [this, term] { return is_stopping_ || node_.dispatcher->term() != term; }};
+}
+
+Instant StandbyService::Poll() {
+  if (!std::exchange(has_removed_files_, true)) {
+    for (const char* name : {kSeedFileName, kUsersFileName, kSpoolFileName}) {
+      const std::filesystem::path path = std::filesystem::path(node_.settings->data_dir) / name;
+      if (node_.files->Stat(path).ok()) {
+        node_.files->Remove(path).IgnoreError();
+      }
+    }
+  }
+  if (std::optional<Waiting> waiting = TakeWaiting()) {
+    Serve(*std::move(waiting));
+    return node_.Now();
+  }
+  if (!UpdateWorker().ok()) {
+    return is_stopping_ ? Instant::Never() : node_.Now() + kUpdateRetryPause;
+  }
+  if (worker_ == nullptr) {
+    return Instant::Never();
+  }
+  // A request that a client repeats must not starve the work that it waits for.
+  const Instant protected_until = node_.Now() + Seconds(1);
+  return worker_->Step(LocalOf(worker_term_).Or([this, protected_until] {
+    return has_waiting_ && node_.Now() >= protected_until;
+  }));
+}
+
+void StandbyService::Serve(Waiting waiting) {
+  CallPtr& call = waiting.call;
+  // Nothing may be fenced for a client that has given up.
+  if (node_.Now() >= call->ReplyDeadline() || call->cancellation.is_canceled()) {
+    FailCall(call, Unserved::kQueueFull);
+    return;
+  }
+  const std::optional<Status> status = node_.dispatcher->GetStatusNow(Seconds(1));
+  if (!status || (waiting.needs_leader && status->role != Role::kLeader)) {
+    FailCall(call, NotLeader(status ? status->leader : NodeId()));
+    return;
+  }
+  const auto response = std::make_shared<Response>(waiting.serve(LocalOf(status->term)));
+  ReturnCall(call, [response](UnaryCall& done) {
+    response->ok() ? done.Succeed(***response)
+                   : done.End(ToStatus(ErrorOfRequest(response->status())));
+  });
+}
+
+absl::Status StandbyService::UpdateWorker() {
+  const std::uint64_t changes = node_.dispatcher->standby_changes().count();
+  const Term term = node_.dispatcher->standby_term();
+  if (std::exchange(worker_term_, term) != term) {
+    worker_.reset();
+  } else if (changes_seen_ == changes) {
+    return absl::OkStatus();
+  }
+  changes_seen_.reset();
+  if (term != Term()) {
+    const Local local = LocalOf(term);
+    LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
+    if (worker_ == nullptr && !state.link.urls().empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(state, local.SettledState());
+    }
+    if (state.link.urls().empty() || !state.link.divergence().empty()) {
+      worker_.reset();
+    } else if (worker_ == nullptr && state.is_standby()) {
+      worker_ = std::make_unique<Follower>(local, state.link);
+    } else if (worker_ == nullptr) {
+      worker_ = std::make_unique<Replayer>(local, state.link);
+    }
+  }
+  changes_seen_ = changes;
+  return absl::OkStatus();
+}
+
+}  // namespace lockstep::server::standby

@@ -1,0 +1,73 @@
+#include "server/shell/rpc/remote_access.h"
+
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "absl/strings/str_cat.h"
+#include "server/shell/os/read_file.h"
+#include "server/shell/rpc/pooled_transport.h"
+#include "storage/status.h"
+
+namespace lockstep::server {
+namespace {
+
+absl::Status ReadUserFile(const std::string& path, RemoteAccess* access) {
+  const absl::StatusOr<std::string> contents = ReadFile(path);
+  if (!contents.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("standby-user-file: ", contents.status().message()));
+  }
+  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+  std::string_view line = *contents;
+  line.remove_prefix(line.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+  line = line.substr(0, line.find_last_not_of("\r\n") + 1);
+  const std::size_t colon = line.find(':');
+  if (colon == 0 || colon == std::string_view::npos ||
+      line.find_first_of(std::string_view("\n\0", 2)) != std::string_view::npos) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "standby-user-file: ", path, ": expected one line of NAME:PASSWORD, in UTF-8"));
+  }
+  access->user = line.substr(0, colon);
+  access->password = line.substr(colon + 1);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+bool HasRemoteTlsSettings(const Settings& settings) {
+  return !settings.standby_trusted_ca_file.empty() || !settings.standby_cert_file.empty() ||
+         !settings.standby_key_file.empty();
+}
+
+absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings, bool uses_tls) {
+  // Otherwise a request could make the member send its password in plaintext, to a server that nothing verifies.
+  if (!uses_tls && HasRemoteTlsSettings(settings)) {
+    return absl::InvalidArgumentError(
+        "standby-trusted-ca-file or standby-cert-file is set, so the URLs must begin with "
+        "https://");
+  }
+  if (settings.standby_cert_file.empty() != settings.standby_key_file.empty()) {
+    return absl::InvalidArgumentError(
+        "set both standby-cert-file and standby-key-file, or neither");
+  }
+  const auto tls = rpc::TlsClient::Load({.enabled = uses_tls,
+                                         .ca_file = settings.standby_trusted_ca_file,
+                                         .cert_file = settings.standby_cert_file,
+                                         .key_file = settings.standby_key_file},
+                                        {.version_min = settings.tls_version_min,
+                                         .version_max = settings.tls_version_max,
+                                         .cipher_suites = settings.cipher_suites});
+  if (!tls.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("standby-trusted-ca-file, standby-cert-file or standby-key-file: ",
+                     tls.status().message()));
+  }
+  RemoteAccess access{.transport = std::make_shared<rpc::PooledTransport>(*tls)};
+  if (!settings.standby_user_file.empty()) {
+    LOCKSTEP_RETURN_IF_ERROR(ReadUserFile(settings.standby_user_file, &access));
+  }
+  return access;
+}
+
+}  // namespace lockstep::server
