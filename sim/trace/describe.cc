@@ -271,6 +271,7 @@ std::string BodyText(const kv::LeaseRenewed&) { return "lease renewed"; }
 std::string BodyText(const kv::AuthChanged&) { return "done"; }
 std::string BodyText(const kv::TokenIssued&) { return "done"; }
 std::string BodyText(const kv::AlarmSet&) { return "done"; }
+std::string BodyText(const kv::StandbyChanged&) { return "done"; }
 std::string BodyText(kv::CommandError error) {
   return "error: " + net::FromCommandError(error).text;
 }

@@ -110,18 +110,18 @@ void AddStandby(const v1::StandbyStatus& standby, Scrape& scrape) {
   scrape.Gauge("lockstep_standby_diverged",
                "1 if the cluster is known to differ from the one that it follows or replays to.",
                !standby.divergence().empty());
-  if (!standby.has_lag_ns()) {
-    return;
+  scrape.Gauge("lockstep_standby_lag_seconds",
+               "On the leader of a standby or a replay, the copy has every write that is at least "
+               "this old; otherwise 0.",
+               SecondsOf(standby.lag_ns()));
+  std::uint64_t original = standby.other_revision();
+  std::uint64_t copy = standby.revision();
+  if (standby.mode() == Standby::REPLAYING && standby.has_lag_ns()) {
+    std::swap(original, copy);
   }
-  scrape.Gauge(
-      "lockstep_standby_lag_seconds",
-      "On the leader of a standby or a replay: the copy has every write that is at least this old.",
-      SecondsOf(standby.lag_ns()));
-  const auto [low, high] = std::minmax({standby.revision(), standby.other_revision()});
-  const bool is_ahead = standby.mode() != Standby::REPLAYING && standby.revision() == high;
   scrape.Gauge("lockstep_standby_lag_revisions",
-               "On that leader: the revisions that the copy is known to lack.",
-               is_ahead ? 0 : high - low);
+               "On that leader, the revisions that the copy is known to lack; otherwise 0.",
+               original - std::min(original, copy));
 }
 
 }  // namespace

@@ -45,7 +45,7 @@ class PooledTransport::Stream final : public net::CallStream {
     if (connection.ok()) {
       connection_ = *std::move(connection);
     } else {
-      status_ = end_ = StatusOf(connection.status(), /*was_sent=*/false);
+      reported_ = end_ = StatusOf(connection.status(), /*was_sent=*/false);
     }
   }
 
@@ -74,7 +74,7 @@ class PooledTransport::Stream final : public net::CallStream {
       }
     }
     if (messages_.empty()) {
-      status_ = end_;
+      reported_ = end_;
       return std::nullopt;
     }
     std::string message = std::move(messages_.front());
@@ -82,7 +82,7 @@ class PooledTransport::Stream final : public net::CallStream {
     return message;
   }
 
-  const std::optional<net::CallStatus>& status() const override { return status_; }
+  const std::optional<net::CallStatus>& status() const override { return reported_; }
 
  private:
   static net::CallStatus StatusOf(const absl::Status& status, bool was_sent) {
@@ -137,7 +137,7 @@ class PooledTransport::Stream final : public net::CallStream {
   std::unique_ptr<Connection> connection_;  // declared after the call that it points to
   bool has_begun_ = false;
   std::optional<net::CallStatus> end_;
-  std::optional<net::CallStatus> status_;  // end_, once all messages are read
+  std::optional<net::CallStatus> reported_;  // end_, once all messages are read
 };
 
 PooledTransport::PooledTransport(std::shared_ptr<const TlsClient> tls) : tls_(std::move(tls)) {}
