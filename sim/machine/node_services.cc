@@ -133,11 +133,21 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .log = &log_,
                .pin_value_files = [this] { return driver_.PinValueFiles(); },
                .remote_access =
-                   [this](bool) {
+                   [this](const std::vector<std::string>&, bool) {
                      auto transport = std::make_shared<SimTransport>(
                          machine_.world.calls, process_, Caller{.machine = machine_.number});
                      return server::RemoteAccess{
                          machine_.wrap_remote ? machine_.wrap_remote(transport) : transport};
+                   },
+               .accepts_connections =
+                   [this](const std::string& address, Duration timeout) {
+                     SimTransport transport(machine_.world.calls, process_,
+                                            Caller{.machine = machine_.number});
+                     return absl::StatusCode::kUnimplemented ==
+                            transport
+                                .Call(address, "/lockstep.v0.Absent/Method", "",
+                                      {.deadline = process_.Now() + timeout})
+                                .status.code;
                    }},
       services_(&context_, {[this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {

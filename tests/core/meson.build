@@ -19,7 +19,7 @@ core_kv_test_src = files(
   '../../sim/check/model/model_store.cc', 'kv/change_finder_test.cc', 'kv/cluster_version_test.cc', 'kv/codec_test.cc', 'kv/digest_test.cc',
   'kv/history_test.cc', 'kv/key_index_test.cc', 'kv/key_tree_test.cc', 'kv/leases_test.cc', 'kv/machine_test.cc',
   'kv/part_test.cc', 'kv/range_index_test.cc', 'kv/requests_test.cc', 'kv/sessions_test.cc', 'kv/store_test.cc',
-  'kv/compressed_value_test.cc', 'kv/values_test.cc')
+  'kv/compressed_value_test.cc', 'kv/standby_test.cc', 'kv/values_test.cc')
 core_kv_test = executable('core_kv_test', core_kv_test_src,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 test('core_kv', core_kv_test, protocol : 'gtest', timeout : 1200)

@@ -393,7 +393,7 @@ Task<CommandResult> Machine::Execute(const CommandView& command, const Credentia
 }
 
 Task<CommandResult> Machine::Execute(const StandbyCommand& command, Work& work) {
-  hosted_.Discard();  // its rows may change
+  if (command.action != StandbyCommand::Action::kBarrier) hosted_.Discard();  // rows may change
   const Standby::Context context{applied_index_, applied_term_, time_, store_,
                                  auth_,          sessions_,     work};
   CommandResult result = co_await standby_.Execute(command, context);

@@ -25,6 +25,8 @@ const char* NameOf(HealthProblem problem) {
       return "lagging";
     case HealthProblem::kCorruptAlarm:
       return "corrupt";
+    case HealthProblem::kFenced:
+      return "fenced";
   }
   return "unknown";
 }
@@ -41,6 +43,7 @@ std::vector<HealthProblem> HealthProblems(const v1::StatusResponse& status) {
       {HealthProblem::kPartitioned, leader != nullptr && IsUnreachable(status, *leader)},
       {HealthProblem::kLagging, status.lagging()},
       {HealthProblem::kCorruptAlarm, absl::c_any_of(status.alarms(), is_corrupt)},
+      {HealthProblem::kFenced, status.standby().mode() == v1::StandbyStatus::FENCED},
   };
   std::vector<HealthProblem> problems;
   for (const auto& [problem, holds] : conditions) {
@@ -64,6 +67,9 @@ void EncodeHealth(const Status& status, bool is_of_other_cluster, v1::StatusResp
   response->set_replaying(status.is_replaying);
   response->set_disk_stalled(status.is_disk_stalled || status.is_checkpoint_stalled);
   response->set_lagging(status.is_lagging);
+  if (status.standby.mode == kv::ClusterMode::kFenced) {
+    response->mutable_standby()->set_mode(v1::StandbyStatus::FENCED);
+  }
   for (const kv::Alarm& alarm : status.alarms) {
     v1::RaisedAlarm& added = *response->add_alarms();
     added.set_node_id(alarm.member.value);

@@ -34,6 +34,7 @@ enum class HealthProblem : std::uint8_t {
   kPartitioned,  // it hears its leader, but cannot respond
   kLagging,
   kCorruptAlarm,
+  kFenced,
 };
 // As `lockstepctl status` prints it, such as "no leader".
 const char* NameOf(HealthProblem problem);

@@ -147,6 +147,7 @@ struct Settings {
   std::string standby_cert_file;
   std::string standby_key_file;
   std::string standby_user_file;  // holds NAME:PASSWORD
+  std::vector<Address> standby_trusted_addresses;
 
   Duration shutdown_timeout = Seconds(10);
   std::uint64_t queued_requests_max = 10'000;

@@ -31,7 +31,8 @@ std::string WhyNotServing(const ServiceContext& node, const std::optional<Status
   std::vector<HealthProblem> problems = HealthProblems(
       *status, node.directory->is_claimed() ||
                    MatchCluster(*node.settings, *status) == ClusterMatch::kOtherCluster);
-  // An alarm applies to all members, and the request that disarms it must reach one.
+  // An alarm or a fence applies to all members, and the request that ends it must reach one.
+  std::erase(problems, HealthProblem::kFenced);
   std::erase(problems, HealthProblem::kCorruptAlarm);
   return problems.empty() ? "" : NameOf(problems.front());
 }

@@ -146,7 +146,11 @@ struct ServiceContext {
   // See StateStore::PinValueFiles().
   std::function<std::shared_ptr<void>()> pin_value_files = nullptr;
   // Reads the settings' credential files anew. Thread-safe.
-  std::function<absl::StatusOr<RemoteAccess>(bool uses_tls)> remote_access = nullptr;
+  std::function<absl::StatusOr<RemoteAccess>(const std::vector<std::string>& addresses,
+                                             bool uses_tls)>
+      remote_access = nullptr;
+  // Whether anything listens at HOST:PORT. Thread-safe.
+  std::function<bool(const std::string& address, Duration timeout)> accepts_connections = nullptr;
 
   Instant Now() const { return environment->Now(); }
 

@@ -44,26 +44,34 @@ absl::StatusOr<std::size_t> CompareRange(Member other, const kv::KeyRange& keys,
 }  // namespace
 
 absl::Status CompareLastChange(const Member& other, Revision revision) {
-  const auto find_key = [revision](const kv::Machine& machine) {
+  // The absence of a deleted key proves little, so the last change of a key that still exists is compared too.
+  const auto find_keys = [revision](const kv::Machine& machine) {
     constexpr std::uint64_t kRevisionsMax = 64;
     const kv::History& history = machine.store().history();
     const Revision oldest = std::max(history.compacted(), Revision{1});
-    std::string key(kv::kNoEnd);
+    std::vector<std::string> keys;
     for (Revision each = revision; each >= oldest && revision.value - each.value < kRevisionsMax;
          each = each.Previous()) {
       const kv::Version* const change = history.ChangeFrom({each, 0});
-      if (change != nullptr && change->revision() == each) {
-        key = change->key->key();
-        if (history.FindAt(key, revision) != nullptr) {
-          break;
-        }
+      if (change == nullptr || change->revision() != each) {
+        continue;
+      }
+      const bool exists = history.FindAt(change->key->key(), revision) != nullptr;
+      if (exists || keys.empty()) {
+        keys.emplace_back(change->key->key());
+      }
+      if (exists) {
+        break;
       }
     }
-    return key;
+    return keys.empty() ? std::vector{std::string(kv::kNoEnd)} : keys;
   };
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string key, other.local().Inspect(find_key));
-  // A range, since the length of a single key is limited.
-  return CompareRange(other, {key, key + '\0'}, revision).status();
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> keys, other.local().Inspect(find_keys));
+  for (const std::string& key : keys) {
+    // A range, since the length of a single key is limited.
+    LOCKSTEP_RETURN_IF_ERROR(CompareRange(other, {key, key + '\0'}, revision).status());
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<bool> Comparison::CompareNextPage(const Member& other) {

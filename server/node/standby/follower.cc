@@ -16,6 +16,8 @@ namespace {
 // A poll waits this long for the source's revision, so that it can measure the lag at once.
 constexpr Duration kLagWait = Milliseconds(200);
 constexpr Duration kUndoTimeout = Seconds(10);
+// The pauses between downloads of a snapshot that keep failing grow up to this, since each one burdens the source.
+constexpr Duration kDownloadPauseMax = Seconds(300);
 constexpr std::size_t kLeasesPerEntry = 4096;
 
 // The auth revision of etcd 3.4 is unknown, but then it has no users.
@@ -84,32 +86,46 @@ Follower::Follower(const Local& local, const Link& link)
           "standby-copy", [this, link] { ReplicateUntilStopped(Remote(link)); })) {}
 
 void Follower::ReplicateUntilStopped(Remote remote) {
-  constexpr Duration kPauseMax = Seconds(5);
-  for (Duration pause = kRetryPause;;) {
-    const Instant began = local_.node().Now();
-    const absl::StatusOr<Member> source = remote.Connect(local_);
-    const absl::Status status = source.ok() ? Replicate(*source) : source.status();
-    if (local_.is_canceled()()) {
-      return;
+  const Local local = local_.Or([this] { return has_stale_users_.load(); });
+  for (Duration pause = kRetryPause, download_pause = kRetryPause; local_.CheckCanceled().ok();
+       local_.Sleep(pause).IgnoreError()) {
+    const Instant began = local.node().Now();
+    ReplicationStage stage = ReplicationStage::kConnecting;
+    const absl::StatusOr<Member> source = remote.Connect(local);
+    const absl::Status status = source.ok() ? Replicate(*source, &stage) : source.status();
+    if (local.is_canceled()()) {
+      pause = kRetryPause;
+      continue;
     }
     if (!NeedsNewWatch(status)) {
       progress_.Update(
           [&](auto& progress) { progress.copy_error = std::string(status.message()); });
       remote.Abandon();
-      Report(local_, status);
+      Report(local, status);
     }
-    // An attempt may download a snapshot, so those that keep failing here must be rare.
-    const bool has_worked = !source.ok() || local_.node().Now() - began > kPauseMax;
-    pause = has_worked ? kRetryPause / 4 : std::min(pause * 2, kPauseMax);
-    if (!local_.Sleep(source.ok() ? pause : kRetryPause).ok()) {
-      return;
+    const Duration elapsed = local.node().Now() - began;
+    if (stage == ReplicationStage::kSeeding) {
+      pause = download_pause =
+          std::min(std::max(download_pause * 2, elapsed / 2), kDownloadPauseMax);
+    } else if (stage == ReplicationStage::kStreaming && elapsed > kPollInterval) {
+      pause = download_pause = kRetryPause / 4;
+    } else {
+      pause = std::min(pause * 2, kPollInterval * 2);
     }
   }
 }
 
 absl::StatusOr<Instant> Follower::Poll(const Local& local) {
   const Instant began = local.node().Now();
-  LOCKSTEP_ASSIGN_OR_RETURN(const Member source, remote_.Connect(local));
+  const absl::StatusOr<Member> source = remote_.Connect(local);
+  absl::StatusOr<Instant> next = source.ok() ? Poll(*source, began) : source.status();
+  // etcd checks the permissions of a watch only when it begins.
+  has_stale_users_ = has_stale_users_ || absl::IsPermissionDenied(next.status());
+  return next;
+}
+
+absl::StatusOr<Instant> Follower::Poll(const Member& source, Instant began) {
+  const Local& local = source.local();
   progress_.Update([&](auto& progress) { progress.other_revision = source.revision(); });
   local.Within(kLagWait).AwaitRevision(source.revision()).IgnoreError();
   LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
@@ -121,8 +137,12 @@ absl::StatusOr<Instant> Follower::Poll(const Local& local) {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, LiftOwnFences(source, state));
   if (state.mode() == kv::ClusterMode::kSeeding) {
+    has_stale_users_ = false;  // the snapshot has them
     return began + kRetryPause;
   }
+  // A fenced source makes no revisions, so the lag would not show that another cluster makes them.
+  LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
+  LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
   if (local.node().Now() >= next_lease_poll_) {
     const Instant start = local.node().Now();
     LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_));
@@ -137,27 +157,35 @@ absl::StatusOr<Instant> Follower::Poll(const Local& local) {
       LOCKSTEP_RETURN_IF_ERROR(local.Compact(compacted));
     }
   }
-  LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool hurries, ContinueComparison(source));
   return hurries ? began : began + kPollInterval;
 }
 
 absl::Status Follower::CopyUsersIfChanged(const Member& source, const kv::AuthRow& theirs,
                                           const kv::AuthRow& ours) {
-  if (is_copying_users_ || HaveSameUsers(theirs, ours)) {
-    return absl::OkStatus();
-  }
-  // `ours` may be from before a copy that has just ended.
-  if (std::exchange(users_task_, nullptr) != nullptr) {
+  if (is_copying_users_) {
     return users_error_;
   }
-  is_copying_users_ = true;
-  users_task_ =
-      local_.node().environment->Spawn("standby-users", [this, from = source.With(local_)] {
-        users_error_ = CopyUsers(from);
-        is_copying_users_ = false;
-      });
-  return absl::OkStatus();
+  const Instant now = local_.node().Now();
+  if (std::exchange(users_task_, nullptr) != nullptr) {
+    users_error_ = users_result_;
+    users_pause_ = users_error_.ok() ? Duration()
+                                     : std::clamp(users_pause_ * 2, kRetryPause, kDownloadPauseMax);
+    next_users_copy_ = now + users_pause_;
+  } else if (HaveSameUsers(theirs,
+                           ours)) {  // not before, since `ours` may precede the end of the copy
+    users_error_ = absl::OkStatus();
+  } else if (now >= next_users_copy_) {
+    is_copying_users_ = true;
+    users_task_ =
+        local_.node().environment->Spawn("standby-users", [this, from = source.With(local_)] {
+          users_result_ = CopyUsers(from);
+          is_copying_users_ = false;
+        });
+    return users_error_;
+  }
+  has_stale_users_ = !users_error_.ok();
+  return users_error_;
 }
 
 // Does all that is possible before the fence.

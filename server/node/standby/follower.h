@@ -20,6 +20,7 @@ class Follower final : public Worker {
 
  private:
   absl::StatusOr<Instant> Poll(const Local& local) override;
+  absl::StatusOr<Instant> Poll(const Member& source, Instant began);
   void ReplicateUntilStopped(Remote remote);
   // Starts to copy the users if they differ. Returns the error of the last copy.
   absl::Status CopyUsersIfChanged(const Member& source, const kv::AuthRow& theirs,
@@ -32,7 +33,12 @@ class Follower final : public Worker {
   LeaseTtls known_leases_;
   Instant next_lease_poll_;
   std::atomic<bool> is_copying_users_ = false;
-  absl::Status users_error_;  // owned by users_task_ while is_copying_users_
+  absl::Status users_result_;  // owned by users_task_ while is_copying_users_
+  absl::Status users_error_;
+  Duration users_pause_;
+  Instant next_users_copy_;
+  // The source's users cannot be copied. Then no keys are, since the wrong clients could read them here.
+  std::atomic<bool> has_stale_users_ = false;
   // Declared last, because they use the other members.
   std::unique_ptr<net::Task> users_task_;
   std::unique_ptr<net::Task> replicator_;

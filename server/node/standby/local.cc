@@ -108,9 +108,23 @@ absl::Status Local::Compact(Revision revision) const {
 }
 
 absl::StatusOr<ReadResult> Local::Read(lockstep::Read read) const {
-  LOCKSTEP_ASSIGN_OR_RETURN(ReplyResult reply, Take(SubmitBody(std::move(read))));
-  LOCKSTEP_RETURN_IF_ERROR(StatusOfReply(reply, *node_));
-  return std::get<ReadResult>(std::move(reply));
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<ReadResult> results, ReadAll({std::move(read)}));
+  return std::move(results.front());
+}
+
+absl::StatusOr<std::vector<ReadResult>> Local::ReadAll(std::vector<lockstep::Read> reads) const {
+  std::vector<Promise<ReplyResult>> promises;
+  promises.reserve(reads.size());
+  for (lockstep::Read& read : reads) {
+    promises.push_back(SubmitBody(std::move(read)));
+  }
+  std::vector<ReadResult> results;
+  for (const Promise<ReplyResult>& promise : promises) {
+    LOCKSTEP_ASSIGN_OR_RETURN(ReplyResult reply, Take(promise));
+    LOCKSTEP_RETURN_IF_ERROR(StatusOfReply(reply, *node_));
+    results.push_back(std::get<ReadResult>(std::move(reply)));
+  }
+  return results;
 }
 
 absl::StatusOr<LeaseTtls> Local::Leases() const {

@@ -10,6 +10,7 @@
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -40,7 +41,9 @@ struct LocalState {
     return mode() == kv::ClusterMode::kSeeding || mode() == kv::ClusterMode::kFollowing;
   }
   // The fence of the last switchover that this cluster has begun.
-  std::uint64_t fence() const { return FenceOf(origin, link.attempts()); }
+  std::uint64_t fence() const {
+    return FenceOf(link.fence_owner() != 0 ? link.fence_owner() : origin, link.attempts());
+  }
 };
 
 struct StateOptions {
@@ -85,6 +88,7 @@ class Local {
   absl::Status Compact(Revision revision) const;
 
   absl::StatusOr<ReadResult> Read(lockstep::Read read) const;
+  absl::StatusOr<std::vector<ReadResult>> ReadAll(std::vector<lockstep::Read> reads) const;
   absl::StatusOr<LeaseTtls> Leases() const;
   // Waits until this member has applied `revision`.
   absl::Status AwaitRevision(Revision revision) const;

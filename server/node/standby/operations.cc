@@ -1,6 +1,8 @@
 #include "server/node/standby/operations.h"
 
 #include <algorithm>
+#include <atomic>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -27,6 +29,7 @@ Link NewLink(const LocalState& state, const v1::LinkRequest& request) {
   *link.mutable_urls() = request.urls();
   link.set_attempts(state.link.attempts());
   link.set_last_fence(state.link.last_fence());
+  link.set_fence_owner(state.link.fence_owner());
   return link;
 }
 
@@ -91,6 +94,28 @@ absl::Status RevokeJwts(const Local& local) {
       {.action = kv::StandbyCommand::Action::kSetAuth, .data = kv::EncodeUsersAndRoles(auth)});
 }
 
+// A refused login or certificate does not prove that the source is lost, so this asks for no more than a connection.
+absl::Status CheckSourceIsLost(const Local& local, const Link& link) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const Endpoints endpoints, EndpointsOf(link));
+  std::atomic<const std::string*> listening = nullptr;
+  std::vector<std::unique_ptr<net::Task>> probes;
+  probes.reserve(endpoints.addresses.size());
+  for (const std::string& address : endpoints.addresses) {
+    probes.push_back(local.node().environment->Spawn("standby-probe", [&] {
+      if (local.node().accepts_connections(address, kSourceProbeTimeout)) {
+        listening = &address;
+      }
+    }));
+  }
+  probes.clear();
+  return listening == nullptr
+             ? absl::OkStatus()
+             : Refuse(
+                   absl::StrCat("the source responds at ", *listening.load(),
+                                ", so both clusters could accept writes: use 'lockstepctl standby "
+                                "switchover', or stop the source first. --force promotes anyway"));
+}
+
 absl::StatusOr<LocalState> LinearizableState(const Local& local) {
   LOCKSTEP_RETURN_IF_ERROR(local.Read({.keys = {}, .auth = kv::AuthQuery()}).status());
   return local.State();
@@ -122,6 +147,7 @@ absl::Status Follow(const Local& local, LocalState state, const v1::LinkRequest&
     link.set_seed_compacted(state.link.seed_compacted());
     return local.SetState(&state, state.mode(), link);
   }
+  link.set_fence_owner(state.origin);
   const bool is_empty = state.revision == Revision{1};
   LOCKSTEP_RETURN_IF_ERROR(local.SetState(
       &state, is_empty ? Mode::kSeeding : Mode::kFollowing, link,
@@ -153,13 +179,10 @@ absl::Status Promote(const Local& local, LocalState state,
   if (!request.force() && state.mode() == Mode::kFenced) {
     return Refuse(
         "this cluster is fenced, and another one may have taken over its writes. If that is lost "
-        "or "
-        "stopped for certain, add --force");
+        "or stopped for certain, add --force");
   }
-  if (!request.force() && Remote(state.link).Connect(local.Within(kSourceProbeTimeout)).ok()) {
-    return Refuse(
-        "the source responds, so both clusters would accept writes: use 'lockstepctl standby "
-        "switchover', or stop the source first. --force promotes anyway");
+  if (!request.force()) {
+    LOCKSTEP_RETURN_IF_ERROR(CheckSourceIsLost(local, state.link));
   }
   if (state.mode() == Mode::kFollowing) {
     LOCKSTEP_RETURN_IF_ERROR(RevokeJwts(local));

@@ -36,12 +36,12 @@ absl::Status Member::ToStatus(const net::Error& error) const {
   using Cause = net::ErrorCause;
   const bool is_denied =
       error.cause == Cause::kUnauthenticated || error.cause == Cause::kPermissionDenied;
-  return {error.kind == net::ErrorKind::kClosed  ? absl::StatusCode::kCancelled
-          : error.cause == Cause::kCompacted     ? absl::StatusCode::kOutOfRange
-          : error.cause == Cause::kUnimplemented ? absl::StatusCode::kUnimplemented
-          : error.kind == net::ErrorKind::kInvalid && !is_denied
-              ? absl::StatusCode::kInvalidArgument
-              : absl::StatusCode::kUnavailable,
+  return {error.kind == net::ErrorKind::kClosed    ? absl::StatusCode::kCancelled
+          : error.cause == Cause::kCompacted       ? absl::StatusCode::kOutOfRange
+          : error.cause == Cause::kUnimplemented   ? absl::StatusCode::kUnimplemented
+          : is_denied                              ? absl::StatusCode::kPermissionDenied
+          : error.kind == net::ErrorKind::kInvalid ? absl::StatusCode::kInvalidArgument
+                                                   : absl::StatusCode::kUnavailable,
           absl::StrCat(error.text.starts_with(address_) ? "" : address_ + ": ", error.text,
                        is_denied ? "; standby-user-file or standby-cert-file of each member must "
                                    "name a user there who has the role root"
@@ -324,7 +324,8 @@ absl::StatusOr<pb::WatchResponse> Member::ParseWatchResponse(const std::string& 
 absl::StatusOr<Member> Remote::Connect(const Local& local) {
   LOCKSTEP_ASSIGN_OR_RETURN(const Endpoints endpoints, EndpointsOf(link_));
   if (caller_ == nullptr) {
-    LOCKSTEP_ASSIGN_OR_RETURN(RemoteAccess access, local.node().remote_access(endpoints.uses_tls));
+    LOCKSTEP_ASSIGN_OR_RETURN(RemoteAccess access,
+                              local.node().remote_access(endpoints.addresses, endpoints.uses_tls));
     net::ClientOptions options;
     options.endpoints = endpoints.addresses;
     options.attempt_timeout = Member::kCallTimeout;
@@ -334,6 +335,7 @@ absl::StatusOr<Member> Remote::Connect(const Local& local) {
                                             std::move(access.transport));
   }
   std::string errors;
+  bool is_denied = false;
   for (std::size_t tried = 0; tried < endpoints.addresses.size(); ++tried, ++current_) {
     Member member(local, caller_, endpoints.addresses[current_ % endpoints.addresses.size()],
                   link_);
@@ -342,10 +344,11 @@ absl::StatusOr<Member> Remote::Connect(const Local& local) {
       return member;
     }
     LOCKSTEP_RETURN_IF_ERROR(local.CheckCanceled());
+    is_denied = is_denied || absl::IsPermissionDenied(status);
     absl::StrAppend(&errors, errors.empty() ? "" : "; ", status.message());
   }
   caller_ = nullptr;
-  return absl::UnavailableError(errors);
+  return is_denied ? absl::PermissionDeniedError(errors) : absl::UnavailableError(errors);
 }
 
 void Remote::Abandon() {

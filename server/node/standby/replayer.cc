@@ -86,6 +86,9 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
         "etcd has a CORRUPT alarm that is not this cluster's fence");
   }
   LOCKSTEP_ASSIGN_OR_RETURN(leases_, etcd.Leases({}));
+  if (replayed_ != Revision() && replayed_ != etcd.revision()) {
+    ForgetComparison();  // the new revisions may be a client's
+  }
   replayed_ = etcd.revision();
   etcd_ = etcd;
   return etcd;
@@ -133,9 +136,14 @@ absl::StatusOr<Instant> Replayer::Poll(const Local& local) {
 }
 
 absl::Status Replayer::ReplayUpTo(const Member& etcd, Revision revision, Instant deadline) {
+  HistoryReader history(etcd.local(), replayed_.Next(), revision);
   while (replayed_ < revision && etcd.local().node().Now() < deadline) {
     const Revision next = replayed_.Next();
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Change> changes, ChangesOf(etcd.local(), next));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<KeyChange> changes, history.Next());
+    if (changes.empty()) {
+      return Diverged(absl::StrCat("this cluster has compacted or skipped revision ", next.value,
+                                   ", which etcd lacks", kRestoreEtcd));
+    }
     const absl::StatusOr<Revision> reached = Replay(etcd, changes);
     if (absl::IsInvalidArgument(reached.status())) {
       return absl::FailedPreconditionError(
@@ -156,45 +164,8 @@ absl::Status Replayer::ReplayUpTo(const Member& etcd, Revision revision, Instant
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<Replayer::Change>> Replayer::ChangesOf(const Local& local,
-                                                                  Revision revision) const {
-  struct Page {
-    std::vector<Change> changes;
-    std::optional<kv::RowId> next;
-  };
-  std::vector<Change> changes;
-  for (std::optional<kv::RowId> next = kv::RowId{revision, 0}; next;) {
-    const auto read = [first = *next, size = local.node().thresholds.standby_page_keys](
-                          const kv::Machine& machine) {
-      Page page;
-      const kv::Store& store = machine.store();
-      const kv::Version* change =
-          store.history().CanRead(first.revision) ? store.history().ChangeFrom(first) : nullptr;
-      for (; change != nullptr && change->revision() == first.revision;
-           change = kv::Versions::Next(change)) {
-        if (page.changes.size() == size) {
-          page.next = change->id();
-          break;
-        }
-        const kv::LeaseRow* const lease = store.leases().Find(change->lease());
-        page.changes.push_back({std::string(change->key->key()), change->version(),
-                                change->create_revision(), change->lease(),
-                                lease == nullptr ? kv::kUnknownLeaseTtl : lease->time_to_live});
-      }
-      return page;
-    };
-    LOCKSTEP_ASSIGN_OR_RETURN(Page page, local.Inspect(read));
-    if (page.changes.empty()) {
-      return Diverged(absl::StrCat("this cluster has compacted or skipped revision ",
-                                   revision.value, ", which etcd lacks", kRestoreEtcd));
-    }
-    std::ranges::move(page.changes, std::back_inserter(changes));
-    next = page.next;
-  }
-  return changes;
-}
-
-absl::StatusOr<Revision> Replayer::Replay(const Member& etcd, const std::vector<Change>& changes) {
+absl::StatusOr<Revision> Replayer::Replay(const Member& etcd,
+                                          const std::vector<KeyChange>& changes) {
   if (changes.size() > kEtcdOperationsMax) {
     LOCKSTEP_ASSIGN_OR_RETURN(const std::optional<Revision> reached,
                               ReplayAsRevocation(etcd, changes));
@@ -205,24 +176,18 @@ absl::StatusOr<Revision> Replayer::Replay(const Member& etcd, const std::vector<
   const Revision revision = replayed_.Next();
   // An earlier attempt may still be in flight, and only one of them must take effect.
   pb::TxnRequest request;
-  const Change& first = changes.front();
+  const KeyChange& first = changes.front();
   RequireNumber(first.key, pb::Compare::MOD, pb::Compare::LESS, revision.value, &request);
   RequireNumber(first.key, pb::Compare::VERSION,
                 first.version == 0 ? pb::Compare::GREATER : pb::Compare::EQUAL,
                 first.version == 0 ? 0 : first.version - 1, &request);
   for (std::size_t i = 0; i < changes.size();) {
-    const Change& change = changes[i];
+    const KeyChange& change = changes[i];
     if (change.version == 0) {
       LOCKSTEP_ASSIGN_OR_RETURN(i, AddDeletes(etcd, changes, i, &request));
       continue;
     }
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const ReadResult read,
-        etcd.local().Read(
-            {.keys = {},
-             .consistency = Consistency::kSerializable,
-             .range = kv::Range{.keys = {change.key, change.key + '\0'}, .revision = revision}}));
-    if (read.range.found.empty() || read.range.found.front().version != change.version) {
+    if (!change.value) {
       return Diverged(absl::StrCat("etcd cannot take revision ", revision.value,
                                    ", which changes key ", QuoteKey(change.key), " twice",
                                    kRestoreEtcd));
@@ -232,7 +197,7 @@ absl::StatusOr<Revision> Replayer::Replay(const Member& etcd, const std::vector<
     }
     pb::PutRequest& put = *request.add_success()->mutable_request_put();
     put.set_key(change.key);
-    put.set_value(std::string(read.range.found.front().value.view()));
+    put.set_value(*change.value);
     put.set_lease(Signed(change.lease.value));
     ++i;
   }
@@ -250,7 +215,7 @@ absl::StatusOr<Revision> Replayer::Replay(const Member& etcd, const std::vector<
 
 // Returns nullopt unless the changes delete exactly the keys of one lease.
 absl::StatusOr<std::optional<Revision>> Replayer::ReplayAsRevocation(
-    const Member& etcd, const std::vector<Change>& changes) {
+    const Member& etcd, const std::vector<KeyChange>& changes) {
   LOCKSTEP_ASSIGN_OR_RETURN(const pb::RangeResponse first,
                             etcd.Range({changes.front().key}, replayed_, 1));
   const LeaseId lease = {first.kvs().empty() ? 0
@@ -259,7 +224,7 @@ absl::StatusOr<std::optional<Revision>> Replayer::ReplayAsRevocation(
     return std::optional<Revision>();
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> keys, KeysOfEtcdLease(etcd, lease));
-  const auto deletes = [](const Change& change, const std::string& key) {
+  const auto deletes = [](const KeyChange& change, const std::string& key) {
     return change.version == 0 && change.key == key;
   };
   if (!std::ranges::equal(changes, keys, deletes)) {
@@ -273,7 +238,7 @@ absl::StatusOr<std::optional<Revision>> Replayer::ReplayAsRevocation(
 // Adds the delete at `first`. In a large revision, the same operation covers the deletes of the next keys in etcd.
 // Returns the position after them.
 absl::StatusOr<std::size_t> Replayer::AddDeletes(const Member& etcd,
-                                                 const std::vector<Change>& changes,
+                                                 const std::vector<KeyChange>& changes,
                                                  std::size_t first, pb::TxnRequest* request) const {
   std::size_t end = first + 1;
   // Beyond twice the limit, no search is worthwhile: only an etcd with a higher one will take the revision.

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "server/node/standby/history_reader.h"
 #include "server/node/standby/worker.h"
 
 namespace lockstep::server::standby {
@@ -22,15 +23,6 @@ class Replayer final : public Worker {
   absl::Status Switchover(const Local& local, Duration fence_timeout) override;
 
  private:
-  // A change of this cluster, without its value.
-  struct Change {
-    std::string key;
-    std::uint64_t version = 0;  // 0: a delete
-    Revision create_revision;
-    LeaseId lease;
-    Duration time_to_live;  // of `lease`
-  };
-
   absl::StatusOr<Instant> Poll(const Local& local) override;
   // Connects, unless etcd_ is set. An error of any of the following methods must reset that.
   absl::StatusOr<Member> Connect(const Local& local);
@@ -38,12 +30,11 @@ class Replayer final : public Worker {
   void RenewUntilStopped(Remote remote);
   // Replays up to `revision`, or until `deadline` has passed.
   absl::Status ReplayUpTo(const Member& etcd, Revision revision, Instant deadline);
-  absl::StatusOr<std::vector<Change>> ChangesOf(const Local& local, Revision revision) const;
   // These return etcd's revision afterwards.
-  absl::StatusOr<Revision> Replay(const Member& etcd, const std::vector<Change>& changes);
+  absl::StatusOr<Revision> Replay(const Member& etcd, const std::vector<KeyChange>& changes);
   absl::StatusOr<std::optional<Revision>> ReplayAsRevocation(const Member& etcd,
-                                                             const std::vector<Change>& changes);
-  absl::StatusOr<std::size_t> AddDeletes(const Member& etcd, const std::vector<Change>& changes,
+                                                             const std::vector<KeyChange>& changes);
+  absl::StatusOr<std::size_t> AddDeletes(const Member& etcd, const std::vector<KeyChange>& changes,
                                          std::size_t first, pb::TxnRequest* request) const;
   absl::Status CopyLeases(const Member& etcd);
   absl::Status CopyCompaction(const Member& etcd);

@@ -69,7 +69,8 @@ absl::Status CopyHistory(const Member& source, Revision from, Revision until) {
   return writer.Finish();
 }
 
-absl::Status CatchUp(const Member& source, const LocalState& state, Revision until) {
+absl::Status CatchUp(const Member& source, const LocalState& state, Revision until,
+                     ReplicationStage* stage) {
   const Local& local = source.local();
   if (state.mode() == kv::ClusterMode::kFollowing) {
     if (const absl::Status status = CopyHistory(source, state.revision, until);
@@ -77,6 +78,7 @@ absl::Status CatchUp(const Member& source, const LocalState& state, Revision unt
       return status;
     }
   }
+  *stage = ReplicationStage::kSeeding;
   local.node().log->Write(LogLevel::kInfo, "standby-seeding", {{"source", source.address()}});
   LOCKSTEP_RETURN_IF_ERROR(Seed(source));
   local.node().log->Write(LogLevel::kInfo, "standby-seeded",
@@ -121,11 +123,14 @@ absl::Status CopySpool(const Member& source, Spool& spool) {
 
 }  // namespace
 
-absl::Status Replicate(const Member& source) {
+absl::Status Replicate(const Member& source, ReplicationStage* stage) {
   const Local& local = source.local();
   LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, local.SettledState());
   if (!state.is_standby()) {
     return absl::CancelledError("this cluster is no standby any more");
+  }
+  if (state.link.fence_owner() != state.origin) {
+    return Diverged("'lockstepd recover' has skipped revisions of this standby");
   }
   if (source.revision() < state.revision) {
     return Diverged(absl::StrCat("the source is at revision ", source.revision().value,
@@ -146,7 +151,8 @@ absl::Status Replicate(const Member& source) {
     spool.Close(status);
   });
   const absl::Cleanup stop = [&is_over] { is_over = true; };
-  LOCKSTEP_RETURN_IF_ERROR(CatchUp(source, state, watched_after));
+  LOCKSTEP_RETURN_IF_ERROR(CatchUp(source, state, watched_after, stage));
+  *stage = ReplicationStage::kStreaming;
   return CopySpool(source, spool);
 }
 

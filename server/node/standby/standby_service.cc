@@ -160,7 +160,17 @@ absl::Status StandbyService::Switchover(const Local& local, const LocalState& st
   if (state.link.urls().empty()) {
     return state.link.switchover() == Link::FINISHED ? absl::OkStatus() : NoLink();
   }
-  return worker_ == nullptr ? HasDiverged(state.link) : worker_->Switchover(local, fence_timeout);
+  const absl::Status status =
+      worker_ == nullptr ? HasDiverged(state.link) : worker_->Switchover(local, fence_timeout);
+  if (status.ok() || absl::IsUnknown(status) || state.link.switchover() == Link::NONE) {
+    return status;
+  }
+  // A certain failure would imply that the other cluster accepts writes, but an earlier attempt may have fenced it.
+  LOCKSTEP_ASSIGN_OR_RETURN(const LocalState after, local.State());
+  return after.link.switchover() == Link::NONE
+             ? status
+             : absl::UnknownError(
+                   absl::StrCat("an earlier switchover is still unfinished: ", status.message()));
 }
 
 void StandbyService::Start() {

@@ -34,7 +34,9 @@ Instant Worker::Step(const Local& local) {
     remote_.Abandon();
     Report(local, next.status());
   }
-  next_poll_ = next.value_or(local.node().Now() + kRetryPause);
+  next_poll_ = next.value_or(local.node().Now() + retry_pause_);
+  // Each reconnection may be a login, which is expensive for the other cluster.
+  retry_pause_ = next.ok() ? kRetryPause : std::min(retry_pause_ * 2, kPollInterval * 2);
   return next_poll_;
 }
 
@@ -71,6 +73,12 @@ void Worker::CompareNow() {
   hurries_ = true;
   next_poll_ = {};
   progress_.Update([](auto& progress) { progress.is_comparing = true; });
+}
+
+void Worker::ForgetComparison() {
+  comparison_.reset();
+  next_comparison_ = {};
+  progress_.Update([](auto& progress) { progress.compared_at.reset(); });
 }
 
 absl::Status Worker::CheckCompared() {

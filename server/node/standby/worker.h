@@ -44,6 +44,7 @@ class Worker {
   absl::StatusOr<bool> ContinueComparison(const Member& other);
   // NotReady() unless a comparison has finished during this term.
   absl::Status CheckCompared();
+  void ForgetComparison();
   // Logs the error. If it is Diverged(), also stores it, which ends this worker. Thread-safe.
   void Report(const Local& local, const absl::Status& error) const;
 
@@ -56,6 +57,7 @@ class Worker {
   bool hurries_ = false;
   Instant next_comparison_;
   Instant next_poll_;
+  Duration retry_pause_ = kRetryPause;
 };
 
 // Lifts the fences that this cluster has raised at `other`, except for that of a switchover in progress.

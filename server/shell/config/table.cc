@@ -342,6 +342,9 @@ std::vector<Setting> MakeSettings() {
            "Private key (PEM) of standby-cert-file."),
       Text("standby-user-file", "Standby", "PATH", &AcceptAny, &S::standby_user_file,
            "File with one line, NAME:PASSWORD, of a user of that cluster who has the role root."),
+      DialedList("standby-trusted-address", "Standby", &S::standby_trusted_addresses,
+                 "Address of a member of that cluster which may get the password, although "
+                 "standby-trusted-ca-file is unset; once for each member."),
 
       OneOf("log-level", "Log", "LEVEL", {"debug", "info", "warning", "error"}, &S::log_level,
             "Minimum level to log: debug, info, warning or error."),

@@ -115,7 +115,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       .certificates = [&certificates =
                            dependencies.certificates] { return certificates.Describe(); },
       .pin_value_files = [this] { return store_.state().PinValueFiles(); },
-      .remote_access = [this](bool uses_tls) { return LoadRemoteAccess(settings_, uses_tls); }};
+      .remote_access = std::bind_front(&LoadRemoteAccess, std::cref(settings_)),
+      .accepts_connections = &AcceptsConnections};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

@@ -61,6 +61,7 @@ CheckFailures FailuresOf(const std::optional<Status>& status, bool cluster_match
         break;
       case HealthProblem::kPartitioned:
       case HealthProblem::kLagging:
+      case HealthProblem::kFenced:
         fail(failures.linearizable_read, absl::StrCat("the member is ", NameOf(problem)));
         break;
     }

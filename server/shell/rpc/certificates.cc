@@ -93,7 +93,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(certificates->outgoing_, OutgoingTls::Load(settings));
-  LOCKSTEP_RETURN_IF_ERROR(LoadRemoteAccess(settings, HasRemoteTlsSettings(settings)).status());
+  LOCKSTEP_RETURN_IF_ERROR(LoadRemoteAccess(settings, {}, HasRemoteTlsSettings(settings)).status());
   certificates->Inspect();
   return certificates;
 }

@@ -1,11 +1,13 @@
 #include "server/shell/rpc/remote_access.h"
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/read_file.h"
+#include "server/shell/rpc/client_connection.h"
 #include "server/shell/rpc/pooled_transport.h"
 #include "storage/status.h"
 
@@ -33,15 +35,41 @@ absl::Status ReadUserFile(const std::string& path, RemoteAccess* access) {
   return absl::OkStatus();
 }
 
+// The addresses come from a request, which any client of a cluster without authentication may send. So only the
+// settings can vouch for them.
+absl::Status CheckMayGetPassword(const Settings& settings,
+                                 const std::vector<std::string>& addresses) {
+  for (const std::string& address : addresses) {
+    const auto is_same = [&](const Address& trusted) { return trusted.ToString() == address; };
+    if (settings.standby_trusted_ca_file.empty() &&
+        std::ranges::none_of(settings.standby_trusted_addresses, is_same)) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("this member sends the password of standby-user-file only to servers that "
+                       "its settings trust: set standby-trusted-ca-file, or add ",
+                       address, " to standby-trusted-address"));
+    }
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
+
+bool AcceptsConnections(const std::string& address, Duration timeout) {
+  const absl::StatusOr<Address> parsed = ParseAddress(address);
+  return parsed.ok() &&
+         rpc::ClientConnection::Open(
+             *parsed, timeout, nullptr, [](rpc::ClientCall&) {}, [] { return false; })
+             .ok();
+}
 
 bool HasRemoteTlsSettings(const Settings& settings) {
   return !settings.standby_trusted_ca_file.empty() || !settings.standby_cert_file.empty() ||
          !settings.standby_key_file.empty();
 }
 
-absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings, bool uses_tls) {
-  // Otherwise a request could make the member send its password in plaintext, to a server that nothing verifies.
+absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings,
+                                              const std::vector<std::string>& addresses,
+                                              bool uses_tls) {
   if (!uses_tls && HasRemoteTlsSettings(settings)) {
     return absl::InvalidArgumentError(
         "standby-trusted-ca-file or standby-cert-file is set, so the URLs must begin with "
@@ -65,6 +93,7 @@ absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings, bool use
   }
   RemoteAccess access{.transport = std::make_shared<rpc::PooledTransport>(*tls)};
   if (!settings.standby_user_file.empty()) {
+    LOCKSTEP_RETURN_IF_ERROR(CheckMayGetPassword(settings, addresses));
     LOCKSTEP_RETURN_IF_ERROR(ReadUserFile(settings.standby_user_file, &access));
   }
   return access;

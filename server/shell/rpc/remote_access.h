@@ -3,6 +3,9 @@
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_REMOTE_ACCESS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_REMOTE_ACCESS_H_
 
+#include <string>
+#include <vector>
+
 #include "absl/status/statusor.h"
 #include "server/node/base/settings.h"
 #include "server/node/runtime/service_context.h"
@@ -10,7 +13,12 @@
 namespace lockstep::server {
 
 // Reads the files. An error names the setting, and never quotes a file's contents.
-absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings, bool uses_tls);
+absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings,
+                                              const std::vector<std::string>& addresses,
+                                              bool uses_tls);
+
+// Opens a TCP connection, and closes it.
+bool AcceptsConnections(const std::string& address, Duration timeout);
 
 // Whether any of the settings needs https:// URLs.
 bool HasRemoteTlsSettings(const Settings& settings);

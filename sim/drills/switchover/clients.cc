@@ -22,7 +22,8 @@ Revision RevisionIn(const etcd_pb::ResponseHeader& header) {
   return {static_cast<std::uint64_t>(header.revision())};
 }
 
-void AddPut(const std::string& key, const std::string& value, std::int64_t lease, etcd_pb::TxnRequest* request) {
+void AddPut(const std::string& key, const std::string& value, std::int64_t lease,
+            etcd_pb::TxnRequest* request) {
   etcd_pb::PutRequest& put = *request->add_success()->mutable_request_put();
   put.set_key(key);
   put.set_value(value);
@@ -71,10 +72,11 @@ void MovingClients::Rest(std::int64_t milliseconds_max) {
 
 template <class Response>
 std::optional<net::Error> MovingClients::Call(const SimNode& node, const std::string& method,
-                                              const google::protobuf::MessageLite& request, Response* response) {
-  const net::CallResult result =
-      transport_.Call(node.addresses().client.ToString(), "/etcdserverpb." + method, request.SerializeAsString(),
-                      {.deadline = process_.Now() + kMovingCallTimeout});
+                                              const google::protobuf::MessageLite& request,
+                                              Response* response) {
+  const net::CallResult result = transport_.Call(
+      node.addresses().client.ToString(), "/etcdserverpb." + method, request.SerializeAsString(),
+      {.deadline = process_.Now() + kMovingCallTimeout});
   if (!result.status.ok()) {
     return net::ErrorOfEtcd(result.status);
   }
@@ -94,7 +96,8 @@ std::size_t MovingClients::BeginOperation(std::int64_t client) {
   return history_.operations.size() - 1;
 }
 
-void MovingClients::EndOperation(std::size_t index, const std::optional<net::Error>& error, std::int64_t* client) {
+void MovingClients::EndOperation(std::size_t index, const std::optional<net::Error>& error,
+                                 std::int64_t* client) {
   history::Operation& operation = history_.operations[index];
   if (error && !error->certain) {
     *client = ++last_client_;
@@ -107,7 +110,8 @@ void MovingClients::EndOperation(std::size_t index, const std::optional<net::Err
 void MovingClients::CheckPut(const history::Operation& put, Revision revision) {
   const HistoryLedger::Entry* const entry = clusters_.ledger().At(revision);
   if (!has_lost_writes_ && (entry == nullptr || entry->changes.front().value != put.value)) {
-    throw Violation("standby", Sentence("a put was acknowledged at revision ", revision, ", which is another change"));
+    throw Violation("standby", Sentence("a put was acknowledged at revision ", revision,
+                                        ", which is another change"));
   }
   acknowledged_ = std::max(acknowledged_, revision);
 }
@@ -140,16 +144,19 @@ void MovingClients::UseRegisters() {
       read.seen = response.kvs().empty() ? history::Value() : response.kvs(0).value();
       // Any read shows the key as of the revision that it names.
       history::Value expected;
-      for (Revision each = RevisionIn(response.header()); !expected && each > Revision{1}; each = each.Previous()) {
+      for (Revision each = RevisionIn(response.header()); !expected && each > Revision{1};
+           each = each.Previous()) {
         const HistoryLedger::Entry* const entry = clusters_.ledger().At(each);
         if (entry == nullptr) {
           break;
         }
-        expected = entry->changes.front().key == called.key ? entry->changes.front().value : std::nullopt;
+        expected =
+            entry->changes.front().key == called.key ? entry->changes.front().value : std::nullopt;
       }
       if (!has_lost_writes_ && read.seen != expected) {
-        throw Violation("standby", Sentence("machine ", node.number(), " returned ", history::Quote(read.seen), " for ",
-                                            called.key, " at revision ", response.header().revision()));
+        throw Violation("standby", Sentence("machine ", node.number(), " returned ",
+                                            history::Quote(read.seen), " for ", called.key,
+                                            " at revision ", response.header().revision()));
       }
     }
     EndOperation(index, error, &client);
@@ -158,14 +165,17 @@ void MovingClients::UseRegisters() {
 
 // The library retries by itself, also at the other cluster, which does not know its session.
 void MovingClients::UseRegistersInSession() {
+  while (limits.only_site) {
+    Rest(200);
+  }
   net::ClientOptions options;
   for (const Site site : {Site{1}, Site{0}}) {
     std::ranges::copy(clusters_.Addresses(site), std::back_inserter(options.endpoints));
   }
   options.call_timeout = Seconds(3);
   options.attempt_timeout = kMovingCallTimeout;
-  const std::unique_ptr<net::Client> library =
-      *net::Client::Create(options, &process_, std::make_shared<SimTransport>(clusters_.calls(), process_, Caller{}));
+  const std::unique_ptr<net::Client> library = *net::Client::Create(
+      options, &process_, std::make_shared<SimTransport>(clusters_.calls(), process_, Caller{}));
   for (std::int64_t client = ++last_client_;; Rest(200)) {
     const std::size_t index = BeginOperation(client);
     const history::Operation called = history_.operations[index];
@@ -260,7 +270,8 @@ void MovingClients::HoldLeases(std::int64_t first_id) {
     revoke.set_id(id);
     etcd_pb::LeaseRevokeResponse revoked;
     // An ID is granted again, with another TTL, only if no revocation can still arrive.
-    if (!is_alive || random_.Chance(1, 3) || Call(ChooseMember(), "Lease/LeaseRevoke", revoke, &revoked)) {
+    if (!is_alive || random_.Chance(1, 3) ||
+        Call(ChooseMember(), "Lease/LeaseRevoke", revoke, &revoked)) {
       abandoned_.emplace_back(holding.key, clusters_.now());
       ++id;
     }
@@ -273,29 +284,34 @@ bool MovingClients::KeepAlive(Holding& holding) {
   const bool was_stale = MayBeStale(node);
   const Instant deadline = process_.Now() + kMovingCallTimeout;
   const std::unique_ptr<net::CallStream> stream =
-      transport_.Open(node.addresses().client.ToString(), "/etcdserverpb.Lease/LeaseKeepAlive", {.deadline = deadline});
+      transport_.Open(node.addresses().client.ToString(), "/etcdserverpb.Lease/LeaseKeepAlive",
+                      {.deadline = deadline});
   etcd_pb::LeaseKeepAliveRequest request;
   request.set_id(holding.lease);
   stream->Write(request.SerializeAsString());
   const std::optional<std::string> bytes = stream->Read(deadline);
   etcd_pb::LeaseKeepAliveResponse response;
-  if (!bytes || !response.ParseFromString(*bytes) || was_stale || MayBeStale(node) || has_lost_writes_) {
+  if (!bytes || !response.ParseFromString(*bytes) || was_stale || MayBeStale(node) ||
+      has_lost_writes_) {
     return true;
   }
   const Duration time_to_live = Seconds(response.ttl());
   if (time_to_live == Duration()) {
     if (clusters_.now() < holding.promised_until && !clusters_.shape().has_clock_faults) {
-      throw Violation("standby", Sentence("machine ", node.number(), " does not know lease ", holding.lease, ", ",
-                                          (holding.promised_until - clusters_.now()).ns / kMillion,
-                                          " ms before the end of its TTL"));
+      throw Violation("standby",
+                      Sentence("machine ", node.number(), " does not know lease ", holding.lease,
+                               ", ", (holding.promised_until - clusters_.now()).ns / kMillion,
+                               " ms before the end of its TTL"));
     }
     return false;
   }
   // A replay cannot shorten the TTL of a lease that has keys in etcd.
   const bool may_be_longer = clusters_.shape().has_etcd && SiteOf(node) == 0;
-  if (time_to_live < holding.time_to_live || (time_to_live > holding.time_to_live && !may_be_longer)) {
-    throw Violation("standby", Sentence("machine ", node.number(), " renewed lease ", holding.lease, " for ",
-                                        response.ttl(), " s, but its TTL is ", holding.time_to_live.ns / kMillion, " ms"));
+  if (time_to_live < holding.time_to_live ||
+      (time_to_live > holding.time_to_live && !may_be_longer)) {
+    throw Violation("standby", Sentence("machine ", node.number(), " renewed lease ", holding.lease,
+                                        " for ", response.ttl(), " s, but its TTL is ",
+                                        holding.time_to_live.ns / kMillion, " ms"));
   }
   CheckKeyOf(holding);
   holding.promised_until = began + holding.time_to_live;
@@ -306,25 +322,30 @@ void MovingClients::CheckKeyOf(const Holding& holding) const {
   const std::optional<SimTime> deleted = clusters_.ledger().FirstDeleteOf(holding.key);
   if (deleted && *deleted < holding.promised_until && !clusters_.shape().has_clock_faults) {
     throw Violation("standby", Sentence("the key of lease ", holding.lease, " was deleted ",
-                                        (holding.promised_until - *deleted).ns / kMillion, " ms before the end of its TTL"));
+                                        (holding.promised_until - *deleted).ns / kMillion,
+                                        " ms before the end of its TTL"));
   }
 }
 
 void MovingClients::Watch() {
   for (;; process_.Sleep(Milliseconds(random_.Between(1, 200)))) {
     const SimNode& node = ChooseMember();
-    const bool must_resume = SiteOf(node) == clusters_.ledger().author() && clusters_.ledger().HasData(node);
+    const bool must_resume =
+        SiteOf(node) == clusters_.ledger().author() && clusters_.ledger().HasData(node);
     const std::unique_ptr<net::CallStream> stream =
         transport_.Open(node.addresses().client.ToString(), "/etcdserverpb.Watch/Watch", {});
     etcd_pb::WatchRequest request;
     request.mutable_create_request()->set_key("a");
     request.mutable_create_request()->set_range_end("z");
-    request.mutable_create_request()->set_start_revision(static_cast<std::int64_t>(next_watched_.value));
+    request.mutable_create_request()->set_start_revision(
+        static_cast<std::int64_t>(next_watched_.value));
     stream->Write(request.SerializeAsString());
     const SimTime end = clusters_.now() + Seconds(has_lost_writes_ ? 60 : 3);
     etcd_pb::WatchResponse response;
-    while (clusters_.now() < end && !response.canceled() && limits.only_site.value_or(SiteOf(node)) == SiteOf(node)) {
-      const std::optional<std::string> bytes = stream->Read(process_.Now() + Seconds(has_lost_writes_ ? 60 : 1));
+    while (clusters_.now() < end && !response.canceled() &&
+           limits.only_site.value_or(SiteOf(node)) == SiteOf(node)) {
+      const std::optional<std::string> bytes =
+          stream->Read(process_.Now() + Seconds(has_lost_writes_ ? 60 : 1));
       if (!bytes || !response.ParseFromString(*bytes)) {
         break;
       }
@@ -334,8 +355,9 @@ void MovingClients::Watch() {
       continue;
     }
     if (must_resume && !has_lost_writes_ && next_watched_ > compacted_) {
-      throw Violation("standby", Sentence("machine ", node.number(), " canceled a watch from revision ", next_watched_,
-                                          ", but no client has compacted beyond ", compacted_));
+      throw Violation("standby",
+                      Sentence("machine ", node.number(), " canceled a watch from revision ",
+                               next_watched_, ", but no client has compacted beyond ", compacted_));
     }
     next_watched_ = std::max(next_watched_, compacted_);  // it reads the keys again
   }
@@ -345,12 +367,15 @@ void MovingClients::CheckEvents(const etcd_pb::WatchResponse& response) {
   for (int i = 0; i < response.events_size(); next_watched_ = next_watched_.Next()) {
     const HistoryLedger::Entry* const entry = clusters_.ledger().At(next_watched_);
     const auto matches = [&](const HistoryLedger::Change& change) {
-      const mvccpb::KeyValue* const seen = i < response.events_size() ? &response.events(i++).kv() : nullptr;
+      const mvccpb::KeyValue* const seen =
+          i < response.events_size() ? &response.events(i++).kv() : nullptr;
       return seen != nullptr && std::cmp_equal(seen->mod_revision(), next_watched_.value) &&
              seen->key() == change.key && std::cmp_equal(seen->version(), change.version);
     };
     if (entry == nullptr || !std::ranges::all_of(entry->changes, matches)) {
-      throw Violation("standby", Sentence("a watcher that has resumed has not got the events of revision ", next_watched_));
+      throw Violation("standby",
+                      Sentence("a watcher that has resumed has not got the events of revision ",
+                               next_watched_));
     }
   }
 }
@@ -375,7 +400,8 @@ void MovingClients::CheckRoles(const SimNode& node) const {
 
 bool MovingClients::HasAbandonedKey(const SimNode& node, SimTime time) const {
   return std::ranges::any_of(abandoned_, [&](const auto& each) {
-    return each.second < time && node.replica().machine().store().history().Find(each.first) != nullptr;
+    return each.second < time &&
+           node.replica().machine().store().history().Find(each.first) != nullptr;
   });
 }
 
