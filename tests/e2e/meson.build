@@ -9,7 +9,7 @@ python_tests = {
     'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'disk faults', 'failures', 'full disk', 'members',
     'moved cluster', 'repair', 'restarts', 'snapshot', 'soak', 'stalled member', 'two clusters', 'value files',
-    'discovery', 'idle', 'links'],
+    'discovery', 'idle', 'links', 'standby', 'standby etcd'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl cert', 'ctl import', 'ctl lock', 'doctor',
     'health', 'inspect', 'next steps', 'programs'],
   'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
