@@ -24,10 +24,13 @@ WALKTHROUGHS = [
     ['three-machines.md', 'security.md', 'backup.md', 'monitoring.md', 'usage-and-load.md', 'troubleshooting.md',
      'upgrades.md', 'restore.md', 'disaster-recovery.md', 'members.md'],
     ['migrate-from-etcd.md'],
+    ['standby.md'],
 ]
 BUMP_SNAPSHOT = 'restore.md#if-etcds-tool-cannot-bump-the-revision'
 # These need etcd's unit, so they run only where migrate-from-etcd.md links to them.
 LINKED_ONLY = ['restore.md#restore-with-etcds-tools', BUMP_SNAPSHOT, 'migrate-from-etcd.md#stop-etcd']
+# These only summarize a page that has its own walkthrough.
+SUMMARIES = ['migrate-from-etcd.md#switch-over-from-a-standby']
 ETCD_PORT, LOCKSTEP_PORT = '10.0.0.1:2379', '10.0.0.1:7201'
 # The sections that replace a cluster, with the endpoints of the old one and the new one.
 REPLACEMENTS = {
@@ -142,7 +145,7 @@ class Reader:
 
     def follow(self, page: str) -> None:
         for section, steps in itertools.groupby(PAGES[page], lambda step: step.section):
-            if section in LINKED_ONLY:
+            if section in LINKED_ONLY + SUMMARIES:
                 continue
             self.members = MEMBERS
             old, new = REPLACEMENTS.get(section, (None, None))
@@ -215,6 +218,11 @@ def only_etcd_runs(reader: Reader) -> None:
             ! curl -s http://{address}:7201/version || exit 1''')
 
 
+def only_etcd_accepts_writes(reader: Reader) -> None:
+    reader.on().run(f'''etcdctl --endpoints {ETCD_PORT} put greeting back
+        lockstepctl standby status | grep fenced''')
+
+
 def backups_survive_a_purge(reader: Reader) -> None:
     reader.on('10.0.0.2').run('''sudo systemctl stop lockstepd
         before=$(sudo ls -l /var/backups/lockstep | grep 'lockstep lockstep .*snapshot$')
@@ -234,6 +242,7 @@ PRECONDITIONS: dict[str, Callable[[Reader], object]] = {
     'members.md#replace-a-member': lambda reader: reader.destroy('10.0.0.3'),
     'members.md#move-a-member': move_member,
     'migrate-from-etcd.md#restore-etcds-snapshot': purge_lockstep,
+    'standby.md#follow': start_etcd,
 }
 # These functions check the results that a page promises but does not show.
 POSTCONDITIONS: dict[str, Callable[[Reader], object]] = {
@@ -242,6 +251,7 @@ POSTCONDITIONS: dict[str, Callable[[Reader], object]] = {
         'test -z "$(sudo find /var/lib/lockstep/node ! -user lockstep -o -perm /007)"'),
     'members.md': backups_survive_a_purge,
     'migrate-from-etcd.md': only_etcd_runs,
+    'standby.md': only_etcd_accepts_writes,
 }
 
 
