@@ -127,6 +127,7 @@ def test_revision_that_is_too_large_fences_nothing(etcd, lockstep):
 
 def test_revision_that_changes_a_key_twice_fences_nothing(etcd, lockstep):
     lockstep.ctl('txn', 'then put twice 1; then put twice 2')
+    wait_status(lockstep, data='diverged')
     assert 'snapshot' in switch_over(lockstep, code=4).stderr
     lockstep.put('still active')
     assert 'twice' not in etcd.kvs()
