@@ -240,7 +240,7 @@ absl::Status Follower::Switchover(const Local& local, Duration fence_timeout) {
                              {"fenced_ms", local.node().Now() - began}});
     return status;
   }
-  const std::string cause = absl::IsCancelled(status) && !local.is_canceled()()
+  const std::string cause = local.node().Now() >= began + fence_timeout
                                 ? "it has exceeded --fence-timeout"
                                 : std::string(status.message());
   if (!UndoTakeOver(local.Within(kUndoTimeout)).ok()) {

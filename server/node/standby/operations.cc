@@ -18,8 +18,8 @@ namespace {
 
 using Mode = kv::ClusterMode;
 
-// A promotion does not wait longer for a source that may be lost.
-constexpr Duration kSourceProbeTimeout = Seconds(4);
+// How long a command waits for a cluster that may be stopped or lost.
+constexpr Duration kProbeTimeout = Seconds(4);
 
 absl::Status Refuse(const std::string& text) { return absl::FailedPreconditionError(text); }
 
@@ -54,9 +54,6 @@ absl::Status CheckMayFollow(const LocalState& state) {
 }
 
 absl::Status CheckSource(const Member& source, const Link& link, const LocalState& state) {
-  if (link.origin() == state.origin) {
-    return Refuse("the URLs lead to this cluster itself");
-  }
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, source.State());
   if (state.is_standby()) {
     const bool is_same =
@@ -67,11 +64,27 @@ absl::Status CheckSource(const Member& source, const Link& link, const LocalStat
                          absl::StrJoin(state.link.urls(), ","),
                          ": to change that, start its members on empty data directories"));
   }
+  if (state.mode() == Mode::kActive && state.auth.is_enabled && !theirs.auth.is_enabled) {
+    return Refuse(
+        "this cluster would lose its authentication, since the source has none: enable it there, "
+        "or disable it here");
+  }
   if (theirs.is_standby || !theirs.fences.empty()) {
     return Refuse(
         "the source accepts no writes: it is a standby, is fenced, or has a CORRUPT alarm");
   }
   return absl::OkStatus();
+}
+
+// etcd need not run yet.
+absl::Status CheckTarget(const Local& local, const Link& link) {
+  Remote remote(link);
+  absl::Status status = remote.Connect(local.Within(kProbeTimeout)).status();
+  if (remote.link().origin() != 0) {
+    return Refuse(
+        "the target is a Lockstep cluster: run 'lockstepctl standby follow' there instead");
+  }
+  return absl::IsUnavailable(status) || absl::IsCancelled(status) ? absl::OkStatus() : status;
 }
 
 // As after a recovery, a token of the source may have lost its permissions in a change that the standby lacks.
@@ -102,7 +115,7 @@ absl::Status CheckSourceIsLost(const Local& local, const Link& link) {
   probes.reserve(endpoints.addresses.size());
   for (const std::string& address : endpoints.addresses) {
     probes.push_back(local.node().environment->Spawn("standby-probe", [&] {
-      if (local.node().accepts_connections(address, kSourceProbeTimeout)) {
+      if (local.node().accepts_connections(address, kProbeTimeout)) {
         listening = &address;
       }
     }));
@@ -163,7 +176,7 @@ absl::Status Replay(const Local& local, LocalState state, const v1::LinkRequest&
     return Refuse("only a cluster that accepts writes can begin or stop a replay");
   }
   const Link link = NewLink(state, request);
-  LOCKSTEP_RETURN_IF_ERROR(link.urls().empty() ? absl::OkStatus() : EndpointsOf(link).status());
+  LOCKSTEP_RETURN_IF_ERROR(link.urls().empty() ? absl::OkStatus() : CheckTarget(local, link));
   return local.SetState(&state, Mode::kActive, link);
 }
 

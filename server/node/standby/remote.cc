@@ -50,7 +50,9 @@ absl::Status Member::ToStatus(const net::Error& error) const {
 
 absl::Status Member::OtherCluster() const {
   return absl::UnavailableError(
-      absl::StrCat(address_, ": the member belongs to another cluster than the linked one"));
+      absl::StrCat(address_,
+                   ": the member belongs to another cluster than at first; a restore or an emptied "
+                   "data directory has that effect"));
 }
 
 absl::Status Member::CheckHeader(const pb::ResponseHeader& header) const {
@@ -78,6 +80,10 @@ absl::Status Member::Identify(Link* link) {
   if (native.ok() && native->origin() == 0) {
     return absl::UnavailableError(
         absl::StrCat(address_, ": the member has not joined its cluster"));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const LocalState own, local_.State());
+  if (native.ok() && native->origin() == own.origin) {
+    return absl::FailedPreconditionError(absl::StrCat(address_, " belongs to this cluster itself"));
   }
   cluster_id_ = status.header().cluster_id();
   origin_ = native.ok() ? native->origin() : 0;
@@ -335,7 +341,6 @@ absl::StatusOr<Member> Remote::Connect(const Local& local) {
                                             std::move(access.transport));
   }
   std::string errors;
-  bool is_denied = false;
   for (std::size_t tried = 0; tried < endpoints.addresses.size(); ++tried, ++current_) {
     Member member(local, caller_, endpoints.addresses[current_ % endpoints.addresses.size()],
                   link_);
@@ -344,11 +349,14 @@ absl::StatusOr<Member> Remote::Connect(const Local& local) {
       return member;
     }
     LOCKSTEP_RETURN_IF_ERROR(local.CheckCanceled());
-    is_denied = is_denied || absl::IsPermissionDenied(status);
+    if (absl::IsPermissionDenied(status) || absl::IsFailedPrecondition(status)) {
+      Abandon();  // the other members would respond alike
+      return status;
+    }
     absl::StrAppend(&errors, errors.empty() ? "" : "; ", status.message());
   }
   caller_ = nullptr;
-  return is_denied ? absl::PermissionDeniedError(errors) : absl::UnavailableError(errors);
+  return absl::UnavailableError(errors);
 }
 
 void Remote::Abandon() {

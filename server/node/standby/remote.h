@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -86,7 +87,10 @@ class Member {
     Response response;
     LOCKSTEP_RETURN_IF_ERROR(Invoke(method, request, &response, timeout));
     if constexpr (requires { response.header(); }) {
-      LOCKSTEP_RETURN_IF_ERROR(CheckHeader(response.header()));
+      // etcd 3.4 sends none with an alarm.
+      if (response.has_header() || !std::is_same_v<Response, pb::AlarmResponse>) {
+        LOCKSTEP_RETURN_IF_ERROR(CheckHeader(response.header()));
+      }
     }
     return response;
   }

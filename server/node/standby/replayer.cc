@@ -147,8 +147,8 @@ absl::Status Replayer::ReplayUpTo(const Member& etcd, Revision revision, Instant
     const absl::StatusOr<Revision> reached = Replay(etcd, changes);
     if (absl::IsInvalidArgument(reached.status())) {
       return absl::FailedPreconditionError(
-          absl::StrCat("etcd cannot take revision ", next.value, ", which has ", changes.size(),
-                       " changes (", reached.status().message(),
+          absl::StrCat("etcd cannot take revision ", next.value, " (changes: ", changes.size(),
+                       "; ", reached.status().message(),
                        "): raise its --max-txn-ops or --max-request-bytes, or restore it "
                        "from a new snapshot of this cluster"));
     }
@@ -367,7 +367,7 @@ absl::Status Replayer::Switchover(const Local& local, Duration fence_timeout) {
     return status;
   }
   etcd_.reset();
-  const std::string cause = absl::IsCancelled(status) && !local.is_canceled()()
+  const std::string cause = local.node().Now() >= began + fence_timeout
                                 ? "it has exceeded --fence-timeout"
                                 : std::string(status.message());
   if (!UndoHandOver(local.Within(kHandOverUndoTimeout)).ok()) {

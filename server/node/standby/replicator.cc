@@ -127,7 +127,7 @@ absl::Status Replicate(const Member& source, ReplicationStage* stage) {
   const Local& local = source.local();
   LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, local.SettledState());
   if (!state.is_standby()) {
-    return absl::CancelledError("this cluster is no standby any more");
+    return absl::CancelledError("this cluster is no longer a standby");
   }
   if (state.link.fence_owner() != state.origin) {
     return Diverged("'lockstepd recover' has skipped revisions of this standby");

@@ -136,6 +136,12 @@ class Seeder {
     LOCKSTEP_RETURN_IF_ERROR(etcd_files::WalkChanges(
         reader_, name_, [&](etcd_files::ChangeKey id, const mvccpb::KeyValue& key_value) {
           const kv::KeyRowView row = etcd_files::RowOf(id, key_value);
+          // A restore with --bump-revision leaves a put without a key. The keys that it has lost would look deleted.
+          if (row.key.empty() && !id.is_delete && row.id.revision > state_.revision &&
+              state_.mode() == kv::ClusterMode::kFollowing) {
+            return Diverged(
+                absl::StrCat("the source was restored from a backup, at revision ", id.revision));
+          }
           if (row.id.revision <= horizon && !row.key.empty()) {
             const bool may_be_kept = !id.is_delete && row.id.revision <= state_.revision;
             changes.emplace_back(

@@ -53,7 +53,7 @@ absl::Status HasDiverged(const Link& link) {
 
 absl::Status NoLink() {
   return absl::FailedPreconditionError(
-      "this cluster is no standby, and replays to no etcd cluster");
+      "this cluster is not a standby, and does not replay to etcd");
 }
 
 absl::Status Undo(const Local& local, const LocalState& state) {

@@ -34,8 +34,8 @@ class SwitchoverDrill {
 
   std::string Run() {
     const TwoClusters::Shape& shape = clusters_.shape();
-    clusters_.Note(shape.members[0], " members of ", shape.has_etcd ? "etcd" : "Lockstep", ", and a standby of ",
-                   shape.members[1]);
+    clusters_.Note(shape.members[0], " members of ", shape.has_etcd ? "etcd" : "Lockstep",
+                   ", and a standby of ", shape.members[1]);
     Require("the source must serve", [&] { return clusters_.Put(clusters_.Node(0), "v"); });
     if (random_.Chance(1, 2)) {
       clusters_.RunFor(Seconds(1));
@@ -61,16 +61,19 @@ class SwitchoverDrill {
   using Status = absl::StatusOr<v1::StandbyStatus>;
 
   // Calls the site's leader, as far as there is one. During faults, the operator may be interrupted at any time.
-  Status Command(Site site, const char* method, const google::protobuf::MessageLite& request = v1::StandbyStatusRequest()) {
+  Status Command(Site site, const char* method,
+                 const google::protobuf::MessageLite& request = v1::StandbyStatusRequest()) {
     const SimNode* target = &clusters_.AnyMember(site, random_);
     for (const SimNode* const node : clusters_.Members(site)) {
       const bool leads = node->running() && RaftOf(*node).role() == Role::kLeader;
       target = leads && random_.Chance(7, 8) ? node : target;
     }
     const bool is_interrupted = clusters_.has_faults() && random_.Chance(1, 2);
-    const Duration patience = is_interrupted ? Microseconds(random_.Between(1, 60'000)) : Seconds(20);
-    last_ = clusters_.Call<v1::StandbyStatus>(target->addresses().client, absl::StrCat("/lockstep.v1.Standby/", method),
-                                              request, {.deadline = clusters_.environment().Now() + patience});
+    const Duration patience =
+        is_interrupted ? Microseconds(random_.Between(1, 60'000)) : Seconds(20);
+    last_ = clusters_.Call<v1::StandbyStatus>(
+        target->addresses().client, absl::StrCat("/lockstep.v1.Standby/", method), request,
+        {.deadline = clusters_.environment().Now() + patience});
     return last_;
   }
 
@@ -78,8 +81,10 @@ class SwitchoverDrill {
     if (!clusters_.Await(kStandbyStepTime, condition)) {
       const std::string last = last_.ok() ? last_->ShortDebugString() : last_.status().ToString();
       const Status status = Command(1, "Status");
-      clusters_.Fail("standby", what, ", but does not within a minute without faults. The last command returned ", last,
-                     ". The status of cluster 1 is ", status.ok() ? status->ShortDebugString() : "unknown");
+      clusters_.Fail("standby", what,
+                     ", but does not within a minute without faults. The last command returned ",
+                     last, ". The status of cluster 1 is ",
+                     status.ok() ? status->ShortDebugString() : "unknown");
     }
   }
 
@@ -95,7 +100,8 @@ class SwitchoverDrill {
   bool HasCaughtUp(Site site, bool may_diverge = false) {
     const Status status = Command(site, "Status");
     if (status.ok() && !status->divergence().empty() && !may_diverge) {
-      clusters_.Fail("standby", "cluster ", site, " reports a divergence, but there is none: ", status->divergence());
+      clusters_.Fail("standby", "cluster ", site,
+                     " reports a divergence, but there is none: ", status->divergence());
     }
     return status.ok() && (status->has_caught_up() || !status->divergence().empty());
   }
@@ -117,7 +123,8 @@ class SwitchoverDrill {
       clients_->limits.only_site = follows ? std::nullopt : clients_->limits.only_site;
     }
     clusters_.EndFaults();
-    Require("`follow` must succeed", [&] { return follows = follows || Command(standby, "Follow", request).ok(); });
+    Require("`follow` must succeed",
+            [&] { return follows = follows || Command(standby, "Follow", request).ok(); });
     clients_->limits.only_site.reset();
     Require("the standby must catch up", [&] { return HasCaughtUp(standby); });
   }
@@ -129,7 +136,8 @@ class SwitchoverDrill {
     }
     v1::SwitchoverRequest request;
     const bool is_short = clusters_.has_faults() && random_.Chance(1, 3);
-    request.set_fence_timeout_ns((is_short ? Microseconds(random_.Between(1, 40'000)) : Seconds(5)).ns);
+    request.set_fence_timeout_ns(
+        (is_short ? Microseconds(random_.Between(1, 40'000)) : Seconds(5)).ns);
     return Command(at, "Switchover", request).ok();
   }
 
@@ -190,12 +198,14 @@ class SwitchoverDrill {
   }
 
   void RequireWrites(Site site) {
-    Require("the active cluster must accept writes", [&, now = clusters_.now()] { return clients_->HasWritten(site, now); });
+    Require("the active cluster must accept writes",
+            [&, now = clusters_.now()] { return clients_->HasWritten(site, now); });
   }
 
   void CheckActive(Site site, SimTime abandoned_before) {
     RequireWrites(site);
-    Require("the watcher must resume", [&, last = clusters_.ledger().last()] { return clients_->watched() >= last; });
+    Require("the watcher must resume",
+            [&, last = clusters_.ledger().last()] { return clients_->watched() >= last; });
     if (!clusters_.shape().has_etcd || site == 1) {
       Require("abandoned leases must expire", [&] {
         const SimNode* const node = clusters_.Newest(site);
@@ -221,8 +231,9 @@ class SwitchoverDrill {
     clusters_.Note("replay");
     clusters_.ledger().Ignore(0, true);
     is_replaying_ = true;
-    const bool has_history = clusters_.Newest(1)->replica().machine().store().history().compacted() <=
-                             clusters_.Newest(0)->replica().machine().revision();
+    const bool has_history =
+        clusters_.Newest(1)->replica().machine().store().history().compacted() <=
+        clusters_.Newest(0)->replica().machine().revision();
     const bool has_same_users = clusters_.Newest(1)->replica().machine().auth().state() ==
                                 clusters_.Newest(0)->replica().machine().auth().state();
     Require("`replay` must succeed", [&] { return Command(1, "Replay", LinkTo(0)).ok(); });
@@ -230,7 +241,9 @@ class SwitchoverDrill {
     if (!has_history || !has_same_users) {
       clusters_.Note("etcd cannot take over");
       if (TrySwitchover(1, 0) && !has_history) {
-        clusters_.Fail("standby", "a switchover to etcd has succeeded, although the history for it is compacted");
+        clusters_.Fail(
+            "standby",
+            "a switchover to etcd has succeeded, although the history for it is compacted");
       }
       if (!last_.ok()) {
         RequireWrites(1);
@@ -244,7 +257,8 @@ class SwitchoverDrill {
   void LoseSource() {
     clusters_.Note("lose the source; promote");
     Require("the standby must be able to take over", [&] {
-      return Command(1, "Status").ok() && last_->mode() == v1::StandbyStatus::FOLLOWING && last_->lag_ns() < Seconds(1).ns;
+      return Command(1, "Status").ok() && last_->mode() == v1::StandbyStatus::FOLLOWING &&
+             last_->lag_ns() < Seconds(1).ns;
     });
     clients_->limits.compacts = false;
     if (Command(1, "Promote", v1::PromoteStandbyRequest()).ok()) {
@@ -260,26 +274,23 @@ class SwitchoverDrill {
     // Longer than any TTL: the standby must neither expire a lease nor take over by itself.
     clusters_.RunFor(Seconds(10));
     clusters_.ledger().Ignore(1, true);
-    Require("`promote` must succeed", [&] { return Command(1, "Promote", v1::PromoteStandbyRequest()).ok(); });
-    Revision revision;
-    Require("a promoted standby must accept writes", [&] {
-      const SimNode* const node = clusters_.Newest(1);
-      revision = node == nullptr ? Revision() : clusters_.PutAsMember(*node, "promoted", "v");
-      return revision != Revision();
-    });
+    Require("`promote` must succeed",
+            [&] { return Command(1, "Promote", v1::PromoteStandbyRequest()).ok(); });
+    const Revision revision = PutAt(1, "promoted-", 1);
     if (revision <= clusters_.ledger().last().Next()) {
-      clusters_.Fail("standby", "a promoted standby has made revision ", revision.value, ", but its source had reached ",
-                     clusters_.ledger().last().value);
+      clusters_.Fail("standby", "a promoted standby has made revision ", revision.value,
+                     ", but its source had reached ", clusters_.ledger().last().value);
     }
     clusters_.RunFor(Seconds(1));  // for the watcher
   }
 
   // Returns the revision of the last one.
-  Revision PutAtSource(const char* prefix, std::int64_t count) {
+  Revision PutAt(Site site, const char* prefix, std::int64_t count) {
     Revision revision;
-    Require("the source must accept writes", [&] {
-      for (const SimNode* const node : clusters_.Members(0)) {
-        for (Revision made = {1}; count > 0 && made != Revision() && node->running(); count -= made == Revision() ? 0 : 1) {
+    Require("the active cluster must accept writes", [&] {
+      for (const SimNode* const node : clusters_.Members(site)) {
+        for (Revision made = {1}; count > 0 && made != Revision() && node->running();
+             count -= made == Revision() ? 0 : 1) {
           made = clusters_.PutAsMember(*node, absl::StrCat(prefix, count), "v");
           revision = std::max(revision, made);
         }
@@ -300,8 +311,9 @@ class SwitchoverDrill {
       copies[i].CopyFilesOf(clusters_.Node(i).disk());
     }
     clusters_.StartAll(0);
-    const Revision lost = PutAtSource("lost-", 5);
-    Require("the standby must catch up", [&] { return clusters_.Newest(1)->replica().machine().revision() >= lost; });
+    const Revision lost = PutAt(0, "lost-", 5);
+    Require("the standby must catch up",
+            [&] { return clusters_.Newest(1)->replica().machine().revision() >= lost; });
     clusters_.Separate(true);
     clusters_.KillAll(0);
     clusters_.ledger().Ignore(0, true);
@@ -309,7 +321,7 @@ class SwitchoverDrill {
       clusters_.Node(i).disk().RevertTo(copies[i]);
     }
     clusters_.StartAll(0);
-    const Revision forked = PutAtSource("forked-", Pick(random_, {1, 20, 20}));
+    const Revision forked = PutAt(0, "forked-", Pick(random_, {1, 20, 20}));
     if (random_.Chance(1, 3)) {
       clusters_.Execute(*clusters_.Newest(0), kv::Compact{forked});
     }
@@ -320,7 +332,7 @@ class SwitchoverDrill {
       clusters_.Fail("standby", "a switchover has succeeded, although the two clusters differ");
     }
     clusters_.ledger().CheckKeys(*clusters_.Newest(1));
-    PutAtSource("unfenced-", 1);
+    PutAt(0, "unfenced-", 1);
   }
 
   Random random_;
@@ -333,6 +345,8 @@ class SwitchoverDrill {
 
 }  // namespace
 
-std::string RunSwitchoverDrill(const Plan& plan, Random random) { return SwitchoverDrill(plan, random).Run(); }
+std::string RunSwitchoverDrill(const Plan& plan, Random random) {
+  return SwitchoverDrill(plan, random).Run();
+}
 
 }  // namespace lockstep::sim

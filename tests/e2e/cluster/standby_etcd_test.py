@@ -1,5 +1,6 @@
 """A standby of a real etcd: clients move to Lockstep with their revisions and leases, and back by a replay."""
 
+import hashlib
 import signal
 
 import pytest
@@ -79,6 +80,23 @@ def test_etcd_is_compacted_while_the_standby_is_down(etcd, standby):
     write_history(etcd, 'later/', lease=20)
     etcd.call('kv/compaction', {'revision': etcd.put('last'), 'physical': True})
     wait_identical(etcd, standby.restart())
+
+
+def test_restore_with_a_bumped_revision_erases_no_key(etcd, standby):
+    standby.stop()
+    before = etcd.put('marker of a bump')
+    etcd.call('kv/deleterange', {'key': b64('lock')})  # as if the backup lacked it
+    revision = etcd.put('later')
+    snapshot = etcd.save_snapshot()
+    # etcd 3.4 lacks --bump-revision, which writes a put without a key. So this turns the key into an unknown field.
+    data = snapshot.read_bytes()[:-32].replace(b'\n\x10marker of a bump', b'z\x10marker of a bump')
+    snapshot.write_bytes(data + hashlib.sha256(data).digest())
+    etcd.wipe()
+    etcd.restore(snapshot)
+    etcd.start().retry('kv/compaction', {'revision': revision})
+    wait_status(standby.restart(), data='diverged')
+    assert standby_status(standby)['divergence'] == f'the source was restored from a backup, at revision {before}'
+    assert b64('lock') in [kv['key'] for kv in read_all(standby)[1]]
 
 
 @pytest.mark.parametrize('goal', ['finish', 'undo'])

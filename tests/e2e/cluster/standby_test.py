@@ -79,6 +79,9 @@ def test_wrong_commands_change_nothing(source, empty):
         result = follow(empty, url, code=None)
         assert result.returncode in (2, 4) and message in result.stderr and 'secret' not in result.stderr
     switch_over(empty, code=4)
+    assert 'this cluster itself' in follow(empty, empty.client_url, code=4).stderr
+    for url, message in ((empty.client_url, 'this cluster itself'), (source.client_url, 'is a Lockstep cluster')):
+        assert message in empty.ctl('standby', 'replay', '--to', url, code=4).stderr
     empty.put('own')
     follow(empty, source.client_url, code=4)
     assert standby_status(empty)['mode'] == 'active' and empty.contents() == {'own': 'v'}
@@ -89,6 +92,7 @@ def test_only_one_of_two_standbys_takes_over(source, standby, new_cluster):
     assert 'accepts no writes' in follow(second, standby.client_url, code=4).stderr
     follow(second, source.client_url)
     switch_over(standby)
+    wait('the report', lambda: 'another standby' in standby_status(second)['last_error'])
     assert 'another standby' in switch_over(second, code=4).stderr
     assert 'another source' in follow(second, standby.client_url, code=4).stderr
     assert_only_writer(standby, second)
@@ -216,6 +220,7 @@ def test_unfinished_switchover_is_reported_and_undone(source, standby, link):
     wait_status(standby, mode='following', switching=True)
     wait_metrics(standby, lockstep_switchover_unfinished=1)
     assert 'switchover-unfinished' in findings(standby)
+    assert source.request('GET', '/readyz').status == 503 and standby.request('GET', '/readyz').status == 200
     link.release()
     standby.ctl('standby', 'switchover', '--undo')
     assert_only_writer(source, standby)
@@ -232,8 +237,8 @@ def test_switchover_undoes_itself_after_the_fence_timeout(source, standby, link)
         link.release()
         code = command.finish()
     assert 'fence-lifted' in source.log() or not link.is_holding.is_set()
-    assert code in (0, 4), command.err  # the command may make a second attempt
-    assert_only_writer(*((standby, source) if code == 0 else (source, standby)))
+    assert code == 4 and 'undone' in command.err
+    assert_only_writer(source, standby)
 
 
 def test_fence_is_lifted_after_the_loss_of_the_standby(source, standby, link):
@@ -247,11 +252,35 @@ def test_fence_is_lifted_after_the_loss_of_the_standby(source, standby, link):
     assert source.put('a') > before[0]
 
 
-def test_promotion_reuses_no_revision(source, standby, link):
-    assert 'the source responds' in standby.ctl('standby', 'promote', code=4).stderr
+def test_recovery_keeps_a_fence(source, standby):
+    switch_over(standby)
+    source.stop()
+    source.recover('--yes-lose-what-only-others-had')
+    source.start('--cluster-name=recovered', '--initial-cluster-state=existing').cluster.leader()
+    assert_only_writer(standby, source)
+
+
+def test_recovered_standby_lifts_its_fence(source, standby, link):
+    link.hold_at_fence()
+    with standby.ctl_background('standby', 'switchover', PATIENT):
+        link.wait_holding()
+        standby.kill()
+    link.release()
+    standby.recover('--yes-lose-what-only-others-had')
+    standby.start('--cluster-name=recovered', '--initial-cluster-state=existing').cluster.leader()
+    wait('the report', lambda: 'recover' in standby.ctl('standby', 'status', code=None).stdout)
+    standby.ctl('standby', 'switchover', '--undo', code=3)
+    assert_only_writer(source, standby)
+
+
+def test_promotion_reuses_no_revision(source, empty):
+    standby = empty
+    follow(standby, source.client_url)
     revision, kvs = read_all(standby)
-    link.proxy.cut()
+    standby.kill()
     lost = source.put('lost')
+    source.process.send_signal(signal.SIGSTOP)  # it does not respond, but may come back
+    assert 'the source responds' in standby.restart().cluster.leader().ctl('standby', 'promote', code=4).stderr
     source.kill()
     assert 'promoted' in standby.ctl('standby', 'promote').stdout
     assert read_all(standby)[1] == kvs and 7 in leases(standby)
@@ -282,12 +311,12 @@ def test_source_that_reuses_revisions_is_a_divergence(source, standby):
     assert read_all(standby) == before
     assert_only_writer(source, standby)
     source.kill()
-    standby.ctl('standby', 'promote')
+    standby.ctl('standby', 'promote', '--force')  # the proxy still accepts connections
     assert 'only in the standby' in standby.kvs()
 
 
 def test_snapshot_of_a_standby_restores_to_an_active_cluster(source, standby, member):
-    standby.ctl('--timeout=4s', 'snapshot', 'save', 'snapshot')
+    assert 'warning' not in standby.ctl('snapshot', 'save', 'snapshot').stderr
     member.restore(standby.directory / 'snapshot')
     member.start().cluster.leader()
     assert member.contents() == source.contents()
@@ -332,3 +361,18 @@ def test_tls_and_users(new_cluster):
     assert any(b'standby-user-file' in content for content in contents.values())
     for secret in (password('root').encode(), b'wrong-password', files.read('client.key').splitlines()[1]):
         assert not [name for name, content in contents.items() if secret in content]
+
+
+def test_password_goes_only_to_a_trusted_address(source, new_cluster):
+    enable_auth(source)
+    standby = new_cluster()[1]
+    user_file = standby.directory / 'user'
+    user_file.write_text(f'root:{password("root")}\n')
+    standby.start(f'--standby-user-file={user_file}', f'--standby-trusted-address={source.client}').cluster.leader()
+    assert 'standby-trusted-address' in follow(standby, Link(source).url, code=4).stderr
+    follow(standby, source.client_url, user_flag('root'))
+
+
+def test_standby_keeps_its_authentication(source, empty):
+    enable_auth(empty)
+    assert 'would lose its authentication' in follow(empty, source.client_url, user_flag('root'), code=4).stderr

@@ -61,6 +61,14 @@ absl::Status StatusOf(const net::Error& error) {
 
 // ---- save
 
+// A standby or a fenced cluster refuses linearizable reads of keys, but not of its users.
+bool IsInactive(net::Client& client, const std::string& endpoint) {
+  const auto status =
+      client.Status(endpoint, {.timeout = std::min(client.options().call_timeout / 8, Seconds(1))});
+  return status.done() && status.value().has_standby() &&
+         status.value().standby().mode() != v1::StandbyStatus::REPLAYING;
+}
+
 // Returns the first endpoint that serves a linearizable read, and thus has applied all acknowledged writes.
 absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration timeout) {
   pb::RangeRequest read;
@@ -72,11 +80,12 @@ absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Dura
     one.endpoints = {endpoint};
     one.call_timeout = timeout / static_cast<std::int64_t>(cluster.endpoints.size());
     LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client, net::Client::Connect(one));
-    const net::Outcome<pb::RangeResponse> outcome = client->Range(read);
-    if (outcome.done()) {
+    const std::optional<net::Error> error =
+        IsInactive(*client, endpoint) ? client->AuthStatus().error() : client->Range(read).error();
+    if (!error) {
       return endpoint;
     }
-    const std::string reason = outcome.error()->text;
+    const std::string reason = error->text;
     absl::StrAppend(&reasons, "\n  ",
                     reason.find(endpoint) == std::string::npos ? endpoint + ": " : "", reason);
   }

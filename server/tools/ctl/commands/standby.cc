@@ -36,14 +36,16 @@ class StandbyClient {
   StandbyOutcome Call(const std::string& method, const google::protobuf::MessageLite& request,
                       Duration work_time = {}) {
     const std::string path = "/lockstep.v1.Standby/" + method;
-    const net::Method repeatable{
-        path, method == "Status" ? net::Idempotency::kReadOnly : net::Idempotency::kIdempotent};
+    // A repeated switchover may pause the writes again.
+    const net::Method described{path, method == "Status"       ? net::Idempotency::kReadOnly
+                                      : method == "Switchover" ? net::Idempotency::kNotIdempotent
+                                                               : net::Idempotency::kIdempotent};
     net::Caller::Call call(caller_, {.timeout = context_.timeout + work_time},
                            net::Caller::Route::kLeader);
     StandbyStatus status;
     // A member that hangs is passed over soon, but a leader at work gets its time.
     const std::optional<net::Error> error = caller_.Retry(
-        call, repeatable, [&](const std::string& address, net::CallParameters parameters) {
+        call, described, [&](const std::string& address, net::CallParameters parameters) {
           std::optional<net::Error> failed =
               caller_.Send(address, "/lockstep.v1.Standby/Status", v1::StandbyStatusRequest(),
                            &status, parameters);
@@ -57,6 +59,7 @@ class StandbyClient {
         });
     return error ? StandbyOutcome(*error) : StandbyOutcome(status);
   }
+  net::Environment& environment() { return caller_.environment(); }
   StandbyOutcome Status() { return Call("Status", v1::StandbyStatusRequest()); }
 
   // Polls until `is_done` holds, nothing is copied any more, or the cluster does not respond. Logs the progress.
@@ -119,7 +122,8 @@ std::string DescribeComparison(const StandbyStatus& status) {
     return "DIVERGED: " + Quoted(status.divergence());
   }
   return status.has_compared_age_ns()
-             ? absl::StrCat("equal: compared ", status.compared_keys(), " keys ",
+             ? absl::StrCat("equal: compared ", status.compared_keys(),
+                            status.compared_keys() == 1 ? " key " : " keys ",
                             FormatDuration({status.compared_age_ns()}), " ago")
              : "not compared yet";
 }
@@ -181,6 +185,9 @@ Printed PrintStandby(const StandbyOutcome& outcome, bool json, const std::string
   }
   if (!status.error().empty()) {
     rows.push_back({"error", Quoted(status.error())});
+  }
+  if (status.mode() == StandbyStatus::REPLAYING && !status.divergence().empty()) {
+    rows.push_back({"next", "run 'lockstepctl standby replay' again, or with --stop"});
   }
   if (status.switching()) {
     rows.push_back(
@@ -332,8 +339,13 @@ class SwitchoverCommand final : public Command {
         (is_dry_run_ || (!outcome.value().urls().empty() && !outcome.value().switching()))) {
       outcome = Compare(client);
     }
-    if (!outcome.done() || !outcome.value().divergence().empty()) {
-      return PrintStandby(outcome, context.json);
+    if (!outcome.done()) {
+      return PrintFailure(outcome, context.json);
+    }
+    if (!outcome.value().divergence().empty() && !outcome.value().switching()) {
+      return Print(net::NotDone{net::ErrorKind::kInvalid,
+                                "the two clusters have diverged: " + outcome.value().divergence()},
+                   context.json);
     }
     if (!outcome.value().urls().empty() &&
         !Announce(SwitchoverPlan(outcome.value()), is_confirmed_ || is_dry_run_)) {
@@ -342,9 +354,7 @@ class SwitchoverCommand final : public Command {
     if (is_dry_run_) {
       return PrintStandby(outcome, context.json);
     }
-    v1::SwitchoverRequest request;
-    request.set_fence_timeout_ns(fence_timeout_.ns);
-    outcome = client.Call("Switchover", request, kLeaderWorkTime + fence_timeout_);
+    outcome = SwitchOver(client);
     if (!outcome.done()) {
       Printed printed = PrintFailure(outcome, context.json);
       if (outcome.unknown() != nullptr && !context.json) {
@@ -360,6 +370,41 @@ class SwitchoverCommand final : public Command {
   }
 
  private:
+  // Continues after an interruption, such as an election, for as long as writes may pause. Then it undoes the switchover.
+  StandbyOutcome SwitchOver(StandbyClient& client) const {
+    v1::SwitchoverRequest request;
+    request.set_fence_timeout_ns(fence_timeout_.ns);
+    const auto attempt = [&] {
+      return client.Call("Switchover", request, kLeaderWorkTime + fence_timeout_);
+    };
+    const Instant end = client.environment().Now() + fence_timeout_;
+    StandbyOutcome outcome = attempt();
+    if (outcome.unknown() == nullptr) {
+      return outcome;
+    }
+    const std::string cause = outcome.error()->text;
+    std::cerr << "lockstepctl: " << Quoted(cause) << "\n";
+    while (!outcome.done() && client.environment().Now() < end) {
+      outcome = attempt();
+      client.environment().Sleep(outcome.done() ? Duration() : kStandbyPollInterval);
+      if (!outcome.done() && outcome.unknown() == nullptr) {
+        break;
+      }
+    }
+    if (outcome.done()) {
+      return outcome;
+    }
+    const StandbyOutcome undone =
+        client.Call("UndoSwitchover", v1::StandbyStatusRequest(), kLeaderWorkTime);
+    if (undone.done()) {
+      return net::NotDone{net::ErrorKind::kNotReady, "the switchover was undone: " + cause};
+    }
+    if (absl::StrContains(undone.error()->text, "has finished")) {
+      outcome = attempt();  // only reports that
+    }
+    return outcome.done() ? outcome : net::Unknown{.reason = undone.error()->text};
+  }
+
   // Fails once an error has lasted a while, since the comparison would wait for the other cluster forever.
   static StandbyOutcome Compare(StandbyClient& client) {
     constexpr int kFailedPollsMax = 50;

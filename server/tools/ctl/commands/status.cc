@@ -88,7 +88,11 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
                                 : status.client_tls()                    ? ", TLS with clients"
                                 : status.peer_tls()                      ? ", TLS with peers"
                                                                          : "";
-  return absl::StrCat(health, encrypted, status.alarms().empty() ? "" : ", alarm raised");
+  const char* const mode = status.standby().mode() == v1::StandbyStatus::SEEDING ||
+                                   status.standby().mode() == v1::StandbyStatus::FOLLOWING
+                               ? ", standby"
+                               : "";
+  return absl::StrCat(health, mode, encrypted, status.alarms().empty() ? "" : ", alarm raised");
 }
 
 std::vector<std::string> EndpointRow(const EndpointStatus& response) {
