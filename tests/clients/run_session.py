@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Runs a session, a program that exercises an etcd client, against three nodes. Kills their leader on request.
 
-usage: run_session.py [--simulated | --secure [--proxy NAME]] BIN COMMAND...
+usage: run_session.py [--simulated | --standby | --secure [--proxy NAME]] BIN COMMAND...
 
   --simulated   BIN/lockstep-sim serves the nodes, and its faults replace the signals below.
+  --standby     The nodes stay empty, so that they can follow another cluster, and have the default timeouts.
   --secure      The nodes require client certificates, and authentication is enabled (secure.py has the users). The
                 variable SESSION_CERTIFICATES names the directory with members.pem, guest.pem and guest.key.
   --proxy NAME  The session reaches the nodes through nginx, haproxy or haproxy-tcp, and gets the proxy's addresses.
@@ -13,6 +14,7 @@ last argument, and this directory and tests/e2e in PYTHONPATH. It prints these l
 
   step NAME      Starts a test case. The case passes when the next step starts, or when the program exits with 0.
   skip REASON    Reports that the client is not installed.
+  note TEXT      Prints TEXT as a comment, also if the step passes.
   kill           Kills the leader with SIGKILL. The reply is its address.
   restart        Restarts that member. The reply is its address, once it follows the new leader.
   pause          Stops the leader with SIGSTOP. The reply is its address.
@@ -113,6 +115,8 @@ class Session:
                 self.reply(self.control(word))
             elif word == 'skip':
                 self.skipped = rest
+            elif word == 'note':
+                print(f'# {rest}', flush=True)
             else:
                 self.output.append(line.rstrip())
         code = self.process.wait()
@@ -149,6 +153,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(usage=__doc__.partition('usage: ')[2])
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument('--simulated', action='store_true')
+    kind.add_argument('--standby', action='store_true')
     kind.add_argument('--secure', action='store_true')
     parser.add_argument('--proxy', choices=proxies.NAMES)
     parser.add_argument('bin')
@@ -164,8 +169,12 @@ def main() -> int:
         stack = cluster.cleanup
         if options.secure:
             secure.configure_tls(cluster)
+        if options.standby:
+            cluster.flags.clear()
         cluster.start()
-        if not options.simulated:
+        if options.standby:
+            cluster.leader()
+        elif not options.simulated:
             cluster.put('ready', '')
         if options.secure:
             secure.enable_authentication(cluster)

@@ -18,7 +18,11 @@ SECURE = os.environ.get('SESSION_CERTIFICATES', '')
 
 
 def step(name: str) -> None:
-    print('step', name, flush=True)
+    print(f'step {name}\n', end='', flush=True)
+
+
+def note(text: str) -> None:
+    print(f'note {text}\n', end='', flush=True)
 
 
 def skip(reason: str) -> None:
@@ -87,7 +91,7 @@ class Writer:
             try:
                 self.revisions[number] = self.put(number)
             except Exception as error:  # pylint: disable=broad-except
-                print(f'put {number}: {error!r}', flush=True)
+                print(f'put {number}: {error!r}\n', end='', flush=True)  # one write, since other threads print too
                 self.unknown.add(number)
                 time.sleep(0.05)
 

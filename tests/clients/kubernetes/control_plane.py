@@ -64,7 +64,8 @@ class Api:
 class Kubernetes:
     """Starts an API server and the controllers. They run until the caller's process group or namespace is killed."""
 
-    def __init__(self, programs: str, directory: str, addresses: str, controller_flags: Sequence[str] = ()) -> None:
+    def __init__(self, programs: str, directory: str, addresses: str, controller_flags: Sequence[str] = (),
+                 compaction_seconds: int = 10) -> None:
         self.programs = programs
         self.directory = directory
         port, controllers_port = free_ports(2)
@@ -79,7 +80,8 @@ class Kubernetes:
                    f'--token-auth-file={self.file("tokens")}', '--authorization-mode=RBAC',
                    '--bind-address=127.0.0.1', '--advertise-address=127.0.0.1', f'--secure-port={port}',
                    '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.0.0.0/24',
-                   f'--cert-dir={self.file("certificates")}', '--event-ttl=5s', '--etcd-compaction-interval=10s')
+                   f'--cert-dir={self.file("certificates")}', '--event-ttl=5s',
+                   f'--etcd-compaction-interval={compaction_seconds}s')
         wait('the API server is ready', self.ready)
         with open(self.file('config'), 'w', encoding='utf-8') as config:
             json.dump({'kind': 'Config', 'apiVersion': 'v1', 'current-context': 'here',

@@ -61,11 +61,12 @@ def leader_has_the_watch(members: list[str]) -> bool:
 class Patroni:
     """One instance, with its PostgreSQL."""
 
-    def __init__(self, program: str, postgres_bin: str, members: list[str], directory: str) -> None:
+    def __init__(self, program: str, postgres_bin: str, members: list[str], directory: str, name: str = 'first',
+                 use_proxies: bool = False) -> None:
         self.directory = directory
         self.address, postgres = (f'127.0.0.1:{port}' for port in free_ports(2))
         configuration = {
-            'scope': 'orders', 'name': 'first', 'etcd3': {'hosts': members},
+            'scope': 'orders', 'name': name, 'etcd3': {'hosts': members, 'use_proxies': use_proxies},
             'restapi': {'listen': self.address, 'connect_address': self.address},
             'bootstrap': {'dcs': SETTINGS, 'initdb': ['no-sync', {'auth': 'trust'}]},
             'postgresql': {
