@@ -46,15 +46,19 @@ def watch(call, client, prefix, revision):
 
 
 def keep_alive(call, client, ttl):
-    """The library has no renewal loop. This one ends with the lease or with the client."""
+    """The library has no renewal loop. This one ends with the lease, with the client, or after a TTL of failures."""
     lease = client.lease(ttl)
+    renewed_at = time.monotonic()
     while True:
         try:
             if lease.refresh()[0].TTL <= 0:
                 raise LookupError('the lease has expired')
+            renewed_at = time.monotonic()
             report(call, 'renewed')
             time.sleep(ttl / 3)
         except (grpc.RpcError, etcd3.Etcd3Exception) as error:
+            if time.monotonic() > renewed_at + ttl:
+                raise
             report(call, 'retry', repr(error))
             time.sleep(0.5)
 

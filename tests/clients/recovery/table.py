@@ -6,7 +6,7 @@ from typing import NamedTuple
 from drivers import LANGUAGES
 from harness import ROOT
 
-PAGE = ROOT / 'docs/reference/client-recovery.md'
+PAGES = (ROOT / 'docs/reference/client-recovery.md', ROOT / 'docs/reference/client-switchover.md')
 OUTCOMES = ('ok', 'error', 'retries', 'silent', 'gap')  # from best to worst
 
 
@@ -26,7 +26,7 @@ class Row(NamedTuple):
 def read_table():
     """Returns the rows of each case. A row without a name continues the case above it."""
     cases: dict[str, list[Row]] = {}
-    for line in PAGE.read_text().splitlines():
+    for line in ''.join(page.read_text() for page in PAGES).splitlines():
         cells = [cell.strip() for cell in line.split('|')[1:-1]]
         if len(cells) != 8 or cells[0] in ('case', '---'):
             continue

@@ -5,7 +5,7 @@ A sleep outlasts a timeout of the server; no outcome requires that something is 
 """
 
 # The long cases start first.
-from . import slow_clients, authentication, members, history, limits, bad_requests  # noqa: F401
+from . import slow_clients, authentication, members, switchover, history, limits, bad_requests  # noqa: F401
 from .common import CASES
 
 __all__ = ['CASES']
