@@ -173,7 +173,7 @@ TEST_F(StandbyTest, LeasesHaveTheirFullTtlAfterATakeover) {
   EXPECT_FALSE(m_.machine.LetsLeasesExpire());
   Become(ClusterMode::kActive);
   EXPECT_TRUE(Has("a"));
-  EXPECT_EQ(Lease(7).remaining, Seconds(5));
+  EXPECT_EQ(Lease(7).ends, ClusterTime{m_.log.now().value + 5'000'000'000});
 }
 
 TEST_F(StandbyTest, ALeaseIsRemovedOnlyAfterItsKeys) {

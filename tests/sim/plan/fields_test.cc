@@ -73,7 +73,9 @@ class FieldValues {
   }
   template <class... T>
   void Add(const std::string& name, const std::variant<T...>& value) {
-    fields_[name + " alternatives"].wanted = sizeof...(T);
+    // No client sends a StandbyCommand. The nodes of a drill propose it, and they have no listener here.
+    fields_[name + " alternatives"].wanted =
+        ((std::is_same_v<T, kv::StandbyCommand> ? 0U : 1U) + ...);
     Add(name + " alternatives", value.index());
     std::visit([&](const auto& held) { Add(name, held); }, value);
   }
@@ -157,6 +159,7 @@ FIELDS(kv::Alarm, member, type)
 FIELDS(kv::SetAlarm, alarm, is_active)
 FIELDS(kv::AuthQuery, kind, name)
 void RecordFields(FieldValues&, const kv::RenewToken&) {}
+void RecordFields(FieldValues&, const kv::StandbyCommand&) {}
 FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease, auth,
        without_keys, query, memory_bytes_max, is_buffered)
 FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
