@@ -66,7 +66,7 @@ bool MovingClients::MayBeStale(const SimNode& node) const {
 
 void MovingClients::Rest(std::int64_t milliseconds_max) {
   do {
-    process_.Sleep(Milliseconds(random_.Between(1, milliseconds_max)));
+    process_.Sleep(Milliseconds(random_.Between(1, milliseconds_max) * (limits.is_slow ? 4 : 1)));
   } while (has_lost_writes_);
 }
 

@@ -23,9 +23,11 @@ class MovingClients {
   struct Limits {
     // Set while the other cluster is an empty one of its own, or an etcd that a replay writes to.
     std::optional<Site> only_site = 0;
-    bool etcd_may_be_stale = false;  // it may be fenced, so its reads and keep-alives promise nothing
+    bool etcd_may_be_stale =
+        false;  // it may be fenced, so its reads and keep-alives promise nothing
     bool changes_users = true;
     bool compacts = true;
+    bool is_slow = false;
   };
 
   // Starts the clients. `clusters` must outlive this.
@@ -66,7 +68,8 @@ class MovingClients {
                                  const google::protobuf::MessageLite& request, Response* response);
   std::size_t BeginOperation(std::int64_t client);
   // Gives `client` a new number after an unknown outcome.
-  void EndOperation(std::size_t index, const std::optional<net::Error>& error, std::int64_t* client);
+  void EndOperation(std::size_t index, const std::optional<net::Error>& error,
+                    std::int64_t* client);
   void CheckPut(const history::Operation& put, Revision revision);
 
   void UseRegisters();

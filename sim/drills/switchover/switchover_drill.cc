@@ -162,6 +162,8 @@ class SwitchoverDrill {
     clusters_.EndFaults();
     // A switchover is refused for as long as users keep changing.
     clients_->limits.changes_users = false;
+    // A replay makes one revision at a time, so the manual has the operator wait for fewer writes.
+    clients_->limits.is_slow = is_replaying_;
     if (!is_done && random_.Chance(1, 2)) {
       Undo(at, to);
     }
