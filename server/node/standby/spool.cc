@@ -29,7 +29,7 @@ void Spool::RemoveFile() {
 absl::Status Spool::CreateFile() {
   FileSystem& files = *local_.node().files;
   LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t free, files.FreeBytes(path_.parent_path()));
-  file_.emplace().bytes_max = free / 2;
+  file_ = Overflow{.writer = nullptr, .reader = nullptr, .bytes_max = free / 2};
   LOCKSTEP_ASSIGN_OR_RETURN(file_->writer, files.Create(path_, 0600));
   LOCKSTEP_ASSIGN_OR_RETURN(file_->reader, files.OpenForReading(path_));
   return absl::OkStatus();
