@@ -26,8 +26,8 @@ class RequestError(Exception):
 class Api:
     """Kubernetes' API at one address."""
 
-    def __init__(self, port: int, certificate: str) -> None:
-        self.url = f'https://127.0.0.1:{port}'
+    def __init__(self, port: int, certificate: str, host: str = '127.0.0.1') -> None:
+        self.url = f'https://{host}:{port}'
         self.certificate = certificate
 
     def open(self, path: str, method: str = 'GET', body: Object | None = None, timeout: float = 30) -> Any:
@@ -65,11 +65,11 @@ class Kubernetes:
     """Starts an API server and the controllers. They run until the caller's process group or namespace is killed."""
 
     def __init__(self, programs: str, directory: str, addresses: str, controller_flags: Sequence[str] = (),
-                 compaction_seconds: int = 10) -> None:
+                 compaction_seconds: int = 10, host: str = '127.0.0.1', api_flags: Sequence[str] = ()) -> None:
         self.programs = programs
         self.directory = directory
         port, controllers_port = free_ports(2)
-        self.api = Api(port, self.file('certificates/apiserver.crt'))
+        self.api = Api(port, self.file('certificates/apiserver.crt'), host)
         run('openssl', 'genpkey', '-quiet', '-algorithm', 'RSA', '-out', self.file('accounts.key'))
         with open(self.file('tokens'), 'w', encoding='utf-8') as tokens:
             tokens.write(f'{TOKEN},admin,1,"system:masters"\n')
@@ -78,10 +78,10 @@ class Kubernetes:
                    f'--service-account-key-file={self.file("accounts.key")}',
                    f'--service-account-signing-key-file={self.file("accounts.key")}',
                    f'--token-auth-file={self.file("tokens")}', '--authorization-mode=RBAC',
-                   '--bind-address=127.0.0.1', '--advertise-address=127.0.0.1', f'--secure-port={port}',
+                   f'--bind-address={host}', f'--advertise-address={host}', f'--secure-port={port}',
                    '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.0.0.0/24',
                    f'--cert-dir={self.file("certificates")}', '--event-ttl=5s',
-                   f'--etcd-compaction-interval={compaction_seconds}s')
+                   f'--etcd-compaction-interval={compaction_seconds}s', *api_flags)
         wait('the API server is ready', self.ready)
         with open(self.file('config'), 'w', encoding='utf-8') as config:
             json.dump({'kind': 'Config', 'apiVersion': 'v1', 'current-context': 'here',
