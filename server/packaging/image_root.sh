@@ -1,6 +1,6 @@
 #!/bin/bash
-# Assembles the root file system of the container image from this Debian system. Containerfile and
-# scripts/try-kubernetes both run it.
+# Assembles the root file system of the container image from this Debian system. Containerfile, scripts/try-kubernetes
+# and scripts/try-guest run it.
 #
 # usage: server/packaging/image_root.sh PROGRAMS ROOT
 #

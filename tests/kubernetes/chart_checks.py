@@ -1,12 +1,13 @@
 """Checks the chart's validation, and submits its objects to the API server. Each `yield` names the next step."""
 
 import json
+import re
 
 import yaml  # type: ignore[import]
 
-from container import expand
-from harness import ROOT, run
-from release import CHART
+from cluster import CHART, Namespace, start_control_plane
+from harness import run
+from image import VERSION, lockstep_image
 
 TLS = {'peerSecret': 'peer', 'serverSecret': 'server', 'clientSecret': 'client'}
 
@@ -53,10 +54,18 @@ INVALID = [
 ]
 
 
-def steps(release):
+def expand(text, environment):
+    """Kubernetes' expansion of $(NAME), in which $$ stands for $."""
+    return re.sub(r'\$\$|\$\((\w+)\)', lambda found: environment.get(found[1], found[0]) if found[1] else '$', text)
+
+
+def steps(paths):
+    yield 'the control plane starts'
+    shell = Namespace(paths, start_control_plane(paths).api, 'chart')
+
     def render(values):
-        return release.attempt(f'helm template orders {CHART} -f <(echo "image: {{repository: a}}") -f - <<<"$VALUES"',
-                               VALUES=json.dumps(values))
+        return shell.attempt(f'helm template orders {CHART} -f <(echo "image: {{repository: a}}") -f - <<<"$VALUES"',
+                             VALUES=json.dumps(values))
 
     def objects(values):
         """Renders the objects, and adds a pod for each template, since Pod Security only warns about templates."""
@@ -72,25 +81,24 @@ def steps(release):
         return found
 
     def submit(found):
-        return release.attempt('kubectl create --dry-run=server --validate=strict --warnings-as-errors -f - <<<"$ALL"',
-                               ALL=yaml.safe_dump_all(found.values()))
+        return shell.attempt('kubectl create --dry-run=server --validate=strict --warnings-as-errors -f - <<<"$ALL"',
+                             ALL=yaml.safe_dump_all(found.values()))
 
     def flags(found):
         return [expand(word, {'POD_NAME': 'pod'}) for word in found['StatefulSet']['spec']['containers'][0]['args']]
 
     yield 'the image runs, and has the version of the chart'
-    image = release.kubelet.image
-    version = yaml.safe_load((ROOT / CHART / 'Chart.yaml').read_text())['appVersion']
-    printed = run('chroot', image.root, *image.entrypoint, '--version').stdout
-    assert printed.split()[1] == version and image.user != 0, printed
-    archive = release.directory / 'image.tar'
+    image = lockstep_image(paths.programs, paths.work / 'image')
+    printed = run('chroot', image.root, *image.config['Entrypoint'], '--version').stdout
+    assert printed.split()[1] == VERSION and int(image.config['User'].partition(':')[0]) != 0, printed
+    archive = shell.directory / 'image.tar'
     run('tar', '-C', image.root, '-cf', archive, '.')
     size = archive.stat().st_size
     run('gzip', archive)
     print(f'# image: {size / 1e6:.0f} MB as tar, {archive.with_suffix(".tar.gz").stat().st_size / 1e6:.0f} MB gzipped')
 
     yield 'helm lint'
-    release.sh(f'helm lint --strict {CHART} --set image.repository=a')
+    shell.sh(f'helm lint --strict {CHART} --set image.repository=a')
 
     for name, values in VALID.items():
         yield f'the API server accepts {name}'
@@ -108,7 +116,7 @@ def steps(release):
     found = flags(objects(VALID['all other values']))
     assert {'--cache-bytes=67108864', '--lease-reads=true', '--audit-log=/data/$(POD_NAME) "a": #b',
             '--backup-keep=1000000', '--auto-move=on'} <= set(found), found
-    run(release.cluster.programs / 'lockstepd', '--check-config',
+    run(paths.programs / 'lockstepd', '--check-config',
         *(flag for flag in found if not flag.startswith('--audit-log')))
 
     yield 'flags reach the Jobs'

@@ -2,18 +2,20 @@
 
 import json
 import secrets
-import signal
 from contextlib import closing
 
+from cluster import CHART
 from harness import b64
-from release import CHART, UNINSTALL, page, revision_of, wait
+from image import REPOSITORY
+from release import UNINSTALL, page, revision_of
+from watching import wait
 
 VALUES = {
-    'image': {'repository': 'lockstep'}, 'minReadySeconds': 5, 'nodeSelector': {'pool': 'faults'},
+    'image': {'repository': REPOSITORY}, 'minReadySeconds': 5, 'nodeSelector': {'pool': 'faults'},
     'backup': {'existingClaim': 'shared', 'interval': '10s', 'keep': 3},
     # A new member needs a Raft snapshot, which takes a while.
     'settings': {'checkpoint-entries': 100, 'entries-retained': 100, 'snapshot-part-bytes': '64KiB',
-                 'snapshot-bytes-per-second': '256KiB'},
+                 'snapshot-bytes-per-second': '128KiB'},
 }
 SHARED = {'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': 'shared'},
           'spec': {'accessModes': ['ReadWriteMany'], 'resources': {'requests': {'storage': '1Gi'}}}}
@@ -38,18 +40,16 @@ def steps(release):
     yield 'two pods wait for the third, which needs a node of its own'
     (release.directory / 'values.yaml').write_text(json.dumps(VALUES))
     api.request(f'/api/v1/namespaces/{release.namespace}/persistentvolumeclaims', 'POST', SHARED)
-    for number in range(2):
-        release.kubelet.add_node(f'faults-{number}', VALUES['nodeSelector'])
+    release.cluster.add_nodes('pool=faults', 'pool=faults')
     release.sh(install)
-    wait('two waiting pods', lambda: [(pod.directory / 'log').read_text().count('forming-waits') > 3
-                                      for pod in release.pods()] == [True, True])
+    wait('two waiting pods', lambda: sum(pod.log().count('forming-waits') > 3 for pod in release.pods()) == 2)
     assert not any(pod.is_ready or pod.exit_codes for pod in release.pods())
 
     yield 'bootstrap'
-    release.kubelet.add_node('faults-2', VALUES['nodeSelector'])
+    release.cluster.add_nodes('pool=faults')
     load.start()
     release.verify(3)
-    with closing(load.connect(release.pods()[0].container.ip, 30)) as client:
+    with closing(load.connect(release.pods()[0].ip, 30)) as client:
         for number in range(40):
             client.call('kv/put', key=b64(f'bulk/{number}'), value=b64(secrets.token_hex(100_000)))
 
@@ -62,12 +62,12 @@ def steps(release):
     yield 'all pods are killed, and get new addresses'
     before = release.pods()
     ids = list(map(release.node_id, before))
-    for pod in before:
-        pod.is_held = True
-        pod.container.signal(signal.SIGKILL)
-    release.sh('kubectl delete pod orders-0 orders-1 orders-2')
+    kill = release.freeze(*before)
+    release.sh('kubectl delete pod orders-0 orders-1 orders-2 --wait=false')
+    release.cluster.guest.sh(kill)
+    wait('the end of the pods', lambda: all(pod.is_gone for pod in before))
     release.verify(3)
-    assert not {pod.container.ip for pod in before} & {pod.container.ip for pod in release.pods()}
+    assert not {pod.ip for pod in before} & {pod.ip for pod in release.pods()}
     assert list(map(release.node_id, release.pods())) == ids
 
     yield "the leader's volume is lost: no pod is evicted while it is replaced"
@@ -79,6 +79,7 @@ def steps(release):
     assert eviction(other) == 429
 
     yield 'the same volume is lost again before the learner has caught up; only a voter is ready'
+    assert learners(lost) == [first]
     release.lose_volumes(lost)
     wait('a ready pod', lambda: lost.is_ready)
     assert not learners(lost)
@@ -87,13 +88,15 @@ def steps(release):
 
     yield 'an eviction from a healthy cluster'
     wait('the eviction', lambda: eviction(other) == 0)
-    wait('the end of the pod', lambda: other.exit_codes)
+    wait('the end of the pod', lambda: other.is_gone)
+    assert other.exit_codes == [0]
     release.verify(3)
 
     yield 'the liveness probe restarts a frozen leader'
     frozen = release.leader()
-    frozen.container.signal(signal.SIGSTOP)
-    wait('the restart', lambda: frozen.killed_by_probe and frozen.is_ready)
+    restarts = frozen.restarts
+    release.freeze(frozen)
+    wait('the restart', lambda: frozen.killed_by_probe and frozen.restarts > restarts and frozen.is_ready)
     release.verify(3)
 
     yield 'TLS is turned on by a new installation on the same volumes'

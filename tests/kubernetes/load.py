@@ -10,9 +10,16 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 
 from harness import b64, unb64
-from kubelet import background
+from watching import background
 
 WRITERS = 3
+
+
+class Login:
+    """A user whose connections share a token. A password check at each reconnect overloads an emulated member."""
+
+    def __init__(self, name, password):
+        self.name, self.password, self.token = name, password, ''
 
 
 class Client:
@@ -26,13 +33,18 @@ class Client:
         if tls:
             self.connection.sock = tls.wrap_socket(self.connection.sock, server_hostname=host)
         self.headers: dict[str, str] = {}
+        self.login = login
         if login:
-            self.headers = {'Authorization': self.call('auth/authenticate', **login)['token']}
+            login.token = login.token or self.call('auth/authenticate', name=login.name,
+                                                   password=login.password)['token']
+            self.headers = {'Authorization': login.token}
 
     def call(self, path, **request):
         self.connection.request('POST', f'/v3/{path}', json.dumps(request), self.headers)
         response = self.connection.getresponse()
         body = response.read()
+        if response.status == 401 and self.login:
+            self.login.token = ''
         if response.status != 200:
             raise HTTPException(f'{path}: {body!r}')
         return json.loads(body)
@@ -64,16 +76,16 @@ class Load:
         while self.is_running:
             try:
                 with closing(self.connect(random.choice(self.addresses()), 3)) as client:
-                    for _ in range(300):  # then another pod gets its turn
+                    for _ in range(50):  # then another pod gets its turn
                         if not self.is_running:
                             break
                         key, value = f'load/{secrets.token_hex(8)}', secrets.token_hex(8)
                         header = client.call('kv/put', key=b64(key), value=b64(value))['header']
                         self.acknowledged[key] = value, int(header['revision'])
                         self.times.append(time.monotonic())
-                        time.sleep(0.02)
+                        time.sleep(0.2)
             except (OSError, HTTPException, IndexError):
-                time.sleep(0.1)
+                time.sleep(0.5)
 
     def revision(self):
         """Returns the revision of the last acknowledged write."""
