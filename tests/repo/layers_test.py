@@ -33,11 +33,11 @@ MAY_USE = {
 LAYERS = {
     'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine',
             'check/model', 'check/api', 'check/judge', 'check', 'check/raft', 'check/kv', 'check/storage',
-            'check/membership', 'check/liveness', 'report', 'drills',
+            'check/membership', 'check/liveness', 'report', 'drills', 'drills/switchover',
             'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'load', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
-               'node/auth', 'node/backup', 'node/native',
+               'node/auth', 'node/backup', 'node/standby', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
                'tools/ctl/doctor', 'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl',

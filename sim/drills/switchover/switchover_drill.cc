@@ -151,7 +151,7 @@ class SwitchoverDrill {
     while (clusters_.has_faults() && !is_done) {
       clusters_.RunFor(Milliseconds(random_.Between(1, 1500)));
       if (random_.Chance(1, 4)) {
-        Command(at, "UndoSwitchover").IgnoreError();
+        Command(at, random_.Chance(2, 3) ? "UndoSwitchover" : "Compare").IgnoreError();
       } else {
         is_done = TrySwitchover(at, to);
       }

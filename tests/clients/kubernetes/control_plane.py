@@ -65,7 +65,7 @@ class Kubernetes:
     """Starts an API server and the controllers. They run until the caller's process group or namespace is killed."""
 
     def __init__(self, programs: str, directory: str, addresses: str, controller_flags: Sequence[str] = (),
-                 compaction_seconds: int = 10, host: str = '127.0.0.1', api_flags: Sequence[str] = ()) -> None:
+                 host: str = '127.0.0.1', api_flags: Sequence[str] = (), compaction_seconds: int = 10) -> None:
         self.programs = programs
         self.directory = directory
         port, controllers_port = free_ports(2)

@@ -47,7 +47,12 @@ class StandbyTest : public testing::Test {
 
   // Also restarts the machine from its checkpoints, so each test covers a crash after every entry.
   std::optional<CommandError> Try(const Command& command) {
-    const CommandResult result = m_.Apply(command);
+    const bool is_own = std::holds_alternative<StandbyCommand>(command) ||
+                        std::holds_alternative<ExpireLeases>(command);
+    const Bytes bytes = EncodeCommand(command, is_own ? Credentials::Member() : Credentials());
+    const CommandResult result =
+        m_.machine.Apply(m_.log.Next(raft::EntryKind::kCommand, std::string(bytes.view())))
+            .value_or(CommandError::kUndecodable);
     Merge(m_.machine.TakeDelta(), &stored_);
     std::string reason;
     std::optional<Machine> restarted = Machine::FromImage(stored_, &reason);

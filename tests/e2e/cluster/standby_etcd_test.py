@@ -6,9 +6,9 @@ import signal
 import pytest
 
 from harness import REAL_ETCD, b64
-from standby_steps import (PATIENT, Link, assert_only_writer, assert_same_history, follow, is_fenced, leases,
-                           next_revisions, put_many, read_all, standby_status, switch_over, wait_identical,
-                           wait_status, watch_from, write_history)
+from harness.standby import (PATIENT, Link, assert_only_writer, assert_same_history, follow, is_fenced, leases,
+                             next_revisions, put_many, read_all, standby_status, switch_over, wait_identical,
+                             wait_status, watch_from, write_history)
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ import pytest
 
 from harness import AUTHORITY, Writer, b64, wait
 from harness.auth import FAST_BCRYPT, PERMISSION_DENIED, add_user, enable_auth, log_in, password, user_flag
-from standby_steps import (PATIENT, REFUSAL, Link, assert_only_writer, assert_same_history, follow, grant, is_fenced,
-                           leases, next_revisions, put_many, read_all, standby_status, switch_over, urls,
-                           wait_identical, wait_status, watch_from, write_history)
+from harness.standby import (PATIENT, REFUSAL, Link, assert_only_writer, assert_same_history, follow, grant, is_fenced,
+                             leases, next_revisions, put_many, read_all, standby_status, switch_over, urls,
+                             wait_identical, wait_status, watch_from, write_history)
 
 
 @pytest.fixture
@@ -237,7 +237,7 @@ def test_switchover_undoes_itself_after_the_fence_timeout(source, standby, link)
         link.release()
         code = command.finish()
     assert 'fence-lifted' in source.log() or not link.is_holding.is_set()
-    assert code == 4 and 'undone' in command.err
+    assert code == 4 and 'undone' in command.err[-1]
     assert_only_writer(source, standby)
 
 

@@ -15,10 +15,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness import AUTHORITY, MIB, TLS_TIMING, SyscallFault, can_mount, run, wait, with_tmpfs
+from harness import AUTHORITY, MIB, TLS_TIMING, Cluster, SyscallFault, can_mount, run, wait, with_tmpfs
 from harness.auth import FAST_BCRYPT
 from harness.prometheus import DASHBOARD, Prometheus
 from harness.rpc import Client
+from harness.standby import PATIENT, Link, follow
 from harness.steps import Loop
 from monitored_cluster import (CRITICAL, FIRED, IN_MEMORY, ONE_YEAR, TIMEOUT_S, UNREACHABLE, WARNING, MonitoredCluster,
                                poll, tls_flags)
@@ -71,6 +72,29 @@ def test_stalled_disk_and_lagging_member(cluster):
     finally:
         os.kill(strace, signal.SIGKILL)  # ends the delay
     cluster.expect_no_finding()
+
+
+@scenario
+def test_standby_that_is_cut_off_and_then_diverges(cluster):
+    cluster.launch(nodes=[1])
+    standby = cluster.leader()
+    with Cluster(cluster.programs) as other:
+        source = other.start().leader()
+        source.stop()
+        old = shutil.copytree(source.data_dir, source.directory / 'old')
+        source.restart().retry('kv/put', {'key': 'YQ=='})
+        link = Link(source)
+        follow(standby, link.url)
+        link.hold_at_fence()
+        with standby.ctl_background('standby', 'switchover', PATIENT):
+            link.wait_holding()
+        cluster.expect(CRITICAL, {('switchover-unfinished', 0): '--undo', ('standby-lagging', 0): 'standby status'})
+        source.wipe()
+        old.rename(source.data_dir)
+        source.restart().cluster.leader()
+        link.release()
+        wait('the undo', lambda: standby.ctl('standby', 'switchover', '--undo', code=None).returncode in (0, 3))
+        cluster.expect(CRITICAL, {('standby-diverged', 0): 'right data'})
 
 
 @scenario

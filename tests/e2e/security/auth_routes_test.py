@@ -106,6 +106,10 @@ CLIENT_PORT = {
     'lockstep.v1.Inspect/GetUsage': (ROOT, {}),
     'lockstep.v1.Inspect/GetActivity': (ROOT, {}),
     'lockstep.v1.Inspect/GetDiagnostics': (ROOT, {}),
+    'lockstep.v1.Standby/Status': (USER, {}),
+    **{f'lockstep.v1.Standby/{name}': (ROOT, {})
+       for name in ('Follow', 'Replay', 'Promote', 'Compare', 'Switchover', 'UndoSwitchover', 'Describe')},
+    'lockstep.v1.Standby/Fence': (ROOT, {'lift': True}),
     'lockstep.v1.Forming/Look': (ABSENT, {}),
     'lockstep.v1.Peer/Exchange': (ABSENT, {}),
     'grpc.health.v1.Health/Check': (ANYONE, {}),

@@ -57,6 +57,10 @@ std::set<std::string> MethodsAndFields() {
   world.Start();
   std::set<std::string> all;
   for (const auto& [path, method] : world.calls().PortAt(ClientAddressOf({1}))->methods()) {
+    // These need two clusters, so only the drill `switchover` calls them.
+    if (path.starts_with("/lockstep.v1.Standby/")) {
+      continue;
+    }
     all.insert(path);
     AddFields(*MethodAt(path).input_type(), &all);
   }
