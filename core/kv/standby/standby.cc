@@ -105,15 +105,14 @@ Standby::Outcome Standby::SetState(const StandbyCommand& command, const Context&
 }
 
 Standby::Outcome Standby::Replicate(const StandbyCommand& command, const Context& context) {
-  using Action = StandbyCommand::Action;
   const std::optional<CommandError> outdated = CommandError::kStandbyOutdated;
   if (!is_seeding() && state().mode != ClusterMode::kFollowing) return outdated;
-  if (command.action == Action::kEraseKeys) return EraseKeys(command.data, context);
-  if (command.action == Action::kSetLeases) return SetLeases(command.data, context);
-  if (command.action == Action::kSetAuth) return SetAuth(command.data, context);
+  if (command.action == StandbyCommand::Action::kEraseKeys) return EraseKeys(command.data, context);
+  if (command.action == StandbyCommand::Action::kSetLeases) return SetLeases(command.data, context);
+  if (command.action == StandbyCommand::Action::kSetAuth) return SetAuth(command.data, context);
   if (command.number == 0) DiscardStaged();
   if (command.number != staged_) return outdated;
-  if (command.action == Action::kApply) return Apply(command.data, context);
+  if (command.action == StandbyCommand::Action::kApply) return Apply(command.data, context);
   Stage(command.data);
   return std::optional<CommandError>();
 }
