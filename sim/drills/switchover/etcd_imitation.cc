@@ -51,13 +51,15 @@ class OldEtcdWatch final : public net::CallStream {
 
 class EtcdTransport final : public net::StreamingTransport {
  public:
-  EtcdTransport(std::shared_ptr<net::StreamingTransport> transport, std::function<Revision()> compacted)
+  EtcdTransport(std::shared_ptr<net::StreamingTransport> transport,
+                std::function<Revision()> compacted)
       : transport_(std::move(transport)), compacted_(std::move(compacted)) {}
 
-  net::CallResult Call(const std::string& address, std::string_view method, std::string_view request,
-                       const net::CallParameters& parameters) override {
-    return transport_->Call(address, method.starts_with("/lockstep.") ? "/lockstep.v0.Absent/Method" : method,
-                            request, parameters);
+  net::CallResult Call(const std::string& address, std::string_view method,
+                       std::string_view request, const net::CallParameters& parameters) override {
+    return transport_->Call(
+        address, method.starts_with("/lockstep.") ? "/lockstep.v0.Absent/Method" : method, request,
+        parameters);
   }
   std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
                                         const net::CallParameters& parameters) override {
@@ -67,7 +69,8 @@ class EtcdTransport final : public net::StreamingTransport {
     }
     return stream;
   }
-  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service, const std::string& domain,
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
+                                                  const std::string& domain,
                                                   Duration timeout) override {
     return transport_->LookUp(service, domain, timeout);
   }
@@ -79,8 +82,8 @@ class EtcdTransport final : public net::StreamingTransport {
 
 }  // namespace
 
-std::shared_ptr<net::StreamingTransport> ImitateEtcd(std::shared_ptr<net::StreamingTransport> transport,
-                                                     std::function<Revision()> compacted) {
+std::shared_ptr<net::StreamingTransport> ImitateEtcd(
+    std::shared_ptr<net::StreamingTransport> transport, std::function<Revision()> compacted) {
   return std::make_shared<EtcdTransport>(std::move(transport), std::move(compacted));
 }
 

@@ -13,8 +13,8 @@ namespace lockstep::sim {
 
 // Returns a transport on which the methods of lockstep.v1 do not exist. Like etcd before 3.5.16, a watch that starts at
 // the compacted revision also loses the deletes of that revision. `compacted` returns that revision.
-std::shared_ptr<net::StreamingTransport> ImitateEtcd(std::shared_ptr<net::StreamingTransport> transport,
-                                                     std::function<Revision()> compacted);
+std::shared_ptr<net::StreamingTransport> ImitateEtcd(
+    std::shared_ptr<net::StreamingTransport> transport, std::function<Revision()> compacted);
 
 }  // namespace lockstep::sim
 

@@ -19,12 +19,15 @@ HistoryLedger::Change ChangeOfVersion(const kv::Version& version) {
 
 template <class... Words>
 [[noreturn]] void FailAtMember(const SimNode& node, const Words&... words) {
-  throw Violation("standby", Sentence("machine ", node.number(), " of cluster ", SiteOf(node), " ", words...));
+  throw Violation("standby",
+                  Sentence("machine ", node.number(), " of cluster ", SiteOf(node), " ", words...));
 }
 
 }  // namespace
 
-Site SiteOf(const SimNode& node) { return (node.number().value - 1) / Deployment::kMachinesPerSite; }
+Site SiteOf(const SimNode& node) {
+  return (node.number().value - 1) / Deployment::kMachinesPerSite;
+}
 
 bool HistoryLedger::Change::Matches(const Change& other) const {
   return key == other.key && create_revision == other.create_revision && version == other.version &&
@@ -80,14 +83,17 @@ void HistoryLedger::StepDone(const SimNode& node) {
 
 void HistoryLedger::CheckRevision(const SimNode& node, Revision revision) {
   std::vector<Change> changes;
-  for (const kv::Version* version = node.replica().machine().store().history().ChangeFrom({revision, 0});
-       version != nullptr && version->revision() == revision; version = kv::Versions::Next(version)) {
+  for (const kv::Version* version =
+           node.replica().machine().store().history().ChangeFrom({revision, 0});
+       version != nullptr && version->revision() == revision;
+       version = kv::Versions::Next(version)) {
     changes.push_back(ChangeOfVersion(*version));
   }
   if (const Entry* const known = At(revision)) {
     if (!std::ranges::equal(changes, known->changes, &Change::Matches)) {
-      FailAtMember(node, "has another revision ", revision, " than the member that made it: ", changes.size(),
-                   " changes, against ", known->changes.size(), " that begin with key ", known->changes.front().key);
+      FailAtMember(node, "has another revision ", revision,
+                   " than the member that made it: ", changes.size(), " changes, against ",
+                   known->changes.size(), " that begin with key ", known->changes.front().key);
     }
     return;
   }
@@ -95,8 +101,8 @@ void HistoryLedger::CheckRevision(const SimNode& node, Revision revision) {
     SetAuthor(SiteOf(node));
   }
   if (SiteOf(node) != author_ || revision != last().Next() || changes.empty()) {
-    FailAtMember(node, "has made revision ", revision, " with ", changes.size(), " changes, but cluster ", author_,
-                 " is to make revision ", last().Next());
+    FailAtMember(node, "has made revision ", revision, " with ", changes.size(),
+                 " changes, but cluster ", author_, " is to make revision ", last().Next());
   }
   for (const Change& change : changes) {
     if (change.version == 0) {
@@ -121,8 +127,10 @@ void HistoryLedger::CheckKeys(const SimNode& node) const {
   const auto check = [&](const kv::Version& version) {
     const Change own = ChangeOfVersion(version);
     const auto found = expected.extract(own.key);
-    if (found.empty() || found.mapped().first != version.revision() || !found.mapped().second->Matches(own)) {
-      FailAtMember(node, "has a version of key ", own.key, " that revision ", machine.revision(), " has not");
+    if (found.empty() || found.mapped().first != version.revision() ||
+        !found.mapped().second->Matches(own)) {
+      FailAtMember(node, "has a version of key ", own.key, " that revision ", machine.revision(),
+                   " has not");
     }
     return true;
   };

@@ -56,8 +56,10 @@ TwoClusters::TwoClusters(const Shape& shape, const Plan& plan, Random random)
     }
   }
   calls().Observe([this](std::string_view method, std::string_view request) {
-    const bool fences = method.ends_with("/Fence") || (method.ends_with("/Alarm") && request.size() > 4);
-    if (has_faults() && (fences || method.ends_with("/Switchover") || method.ends_with("/Snapshot")) &&
+    const bool fences =
+        method.ends_with("/Fence") || (method.ends_with("/Alarm") && request.size() > 4);
+    if (has_faults() &&
+        (fences || method.ends_with("/Switchover") || method.ends_with("/Snapshot")) &&
         random_.Chance(1, 3)) {
       scheduler().Call(now() + Microseconds(random_.Between(0, 30'000)), [this] { InjectFault(); });
     }
@@ -172,11 +174,13 @@ void TwoClusters::InjectFault() {
     case 4:
       return BreakLinks({.kind = FaultKind::kPartition, .group = kMachinesOfSite0}, duration);
     case 5:
-      return BreakLinks({.kind = FaultKind::kOneWay, .group = site == 0 ? kMachinesOfSite0 : ~kMachinesOfSite0},
-                        duration);
+      return BreakLinks(
+          {.kind = FaultKind::kOneWay, .group = site == 0 ? kMachinesOfSite0 : ~kMachinesOfSite0},
+          duration);
     case 6:
-      return BreakLinks({.kind = random_.Chance(1, 2) ? FaultKind::kIsolate : FaultKind::kClog, .node = machine},
-                        duration);
+      return BreakLinks(
+          {.kind = random_.Chance(1, 2) ? FaultKind::kIsolate : FaultKind::kClog, .node = machine},
+          duration);
     case 7:
       return BreakLinks({.kind = FaultKind::kSlowLink,
                          .node = Victim(1 - site).number().value,
@@ -199,7 +203,8 @@ void TwoClusters::InjectFault() {
 }
 
 void TwoClusters::Separate(bool is_separated) {
-  SetLinkFault(network(), {.kind = FaultKind::kPartition, .group = kMachinesOfSite0}, {}, is_separated);
+  SetLinkFault(network(), {.kind = FaultKind::kPartition, .group = kMachinesOfSite0}, {},
+               is_separated);
 }
 
 void TwoClusters::KillAll(Site site) {
