@@ -262,6 +262,8 @@ class SwitchoverDrill {
       return Command(1, "Status").ok() && last_->mode() == v1::StandbyStatus::FOLLOWING &&
              last_->lag_ns() < Seconds(1).ns;
     });
+    // A member that a disk fault has stopped may not have restarted yet.
+    Require("the source must run", [&] { return clusters_.Newest(0) != nullptr; });
     clients_->limits.compacts = false;
     if (Command(1, "Promote", v1::PromoteStandbyRequest()).ok()) {
       clusters_.Fail("standby", "a standby was promoted, although its source responds");
