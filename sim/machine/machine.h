@@ -188,7 +188,7 @@ class Machine {
   std::uint64_t cut_in_state_write = 0;
   // If set, it wraps the transport through which a standby reaches the other cluster.
   using RemoteTransport = std::shared_ptr<net::StreamingTransport>;
-  std::function<RemoteTransport(RemoteTransport)> wrap_remote;
+  std::function<RemoteTransport(RemoteTransport, net::Environment*)> wrap_remote;
 
  private:
   const Random process_random_;

@@ -136,8 +136,9 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                    [this](const std::vector<std::string>&, bool) {
                      auto transport = std::make_shared<SimTransport>(
                          machine_.world.calls, process_, Caller{.machine = machine_.number});
-                     return server::RemoteAccess{
-                         machine_.wrap_remote ? machine_.wrap_remote(transport) : transport};
+                     return server::RemoteAccess{machine_.wrap_remote
+                                                     ? machine_.wrap_remote(transport, &process_)
+                                                     : transport};
                    },
                .accepts_connections =
                    [this](const std::string& address, Duration timeout) {

@@ -24,7 +24,8 @@ TwoClusters::Shape DrawShape(Random random) {
   const auto members = [&random] { return static_cast<std::size_t>(Pick(random, {1, 3})); };
   return {.members = {members(), members()},
           .has_etcd = random.Chance(1, 2),
-          .has_clock_faults = random.Chance(1, 8)};
+          .has_clock_faults = random.Chance(1, 8),
+          .watch_delay = Milliseconds(random.Chance(1, 2) ? random.Between(1, 250) : 0)};
 }
 
 class SwitchoverDrill {

@@ -6,7 +6,7 @@
 #include "core/raft/node.h"
 #include "sim/base/pick.h"
 #include "sim/drills/network_replay.h"
-#include "sim/drills/switchover/etcd_imitation.h"
+#include "sim/drills/switchover/remote_transport.h"
 #include "sim/machine/link_faults.h"
 
 namespace lockstep::sim {
@@ -44,14 +44,17 @@ TwoClusters::TwoClusters(const Shape& shape, const Plan& plan, Random random)
       flags.core.slice_units = static_cast<std::uint64_t>(Pick(random_, {8, 1024}));
       flags.core.checkpoint_entries = static_cast<std::uint64_t>(Pick(random_, {20, 300}));
       flags.core.raft.entries_retained = static_cast<std::uint64_t>(Pick(random_, {10, 1000}));
+      RemoteBehavior remote{.etcd_compacted = nullptr, .watch_delay = shape_.watch_delay};
       // Two Lockstep clusters keep one name, and so have the same cluster ID.
       if (shape_.has_etcd && site == 0) {
         flags.cluster_name = "etcd";
       } else if (shape_.has_etcd) {
-        node.machine().wrap_remote = [compacted](Machine::RemoteTransport transport) {
-          return ImitateEtcd(std::move(transport), compacted);
-        };
+        remote.etcd_compacted = compacted;
       }
+      node.machine().wrap_remote = [remote](Machine::RemoteTransport transport,
+                                            net::Environment* environment) {
+        return WithBehavior(std::move(transport), environment, remote);
+      };
       Start(node, std::move(flags));
     }
   }

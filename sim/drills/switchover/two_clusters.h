@@ -19,6 +19,7 @@ class TwoClusters : public Deployment {
     std::array<std::size_t, 2> members = {};  // by site
     bool has_etcd = false;                    // site 0 looks like etcd to site 1
     bool has_clock_faults = false;
+    Duration watch_delay;  // between the two clusters
   };
 
   // The network behaves as in `plan` during faults. `plan` must outlive this.
