@@ -131,10 +131,10 @@ def steps(paths):
         service.bench(LARGE_PUTS)
         wait('the OOM killer', lambda: "Failed with result 'oom-kill'" in service.journal(), backoff=True)
 
-        yield "without memory-bytes-max, the member adopts its cgroup's limit, and withstands large puts"
+        yield "without memory-bytes-max, the member takes four fifths of its cgroup's limit, and withstands large puts"
         service.guest.sh('dmesg --clear')
         service.start(LIMIT)
-        assert LIMIT // 2 < int(re.findall(r' memory_bytes_max=(\d+)', service.journal())[-1]) <= LIMIT
+        assert int(re.findall(r' memory_bytes_max=(\d+)', service.journal())[-1]) == LIMIT // 5 * 4
         service.withstand(LARGE_PUTS)
     except Exception:
         print(service.journal()[-2000:], service.guest.sh('dmesg --notime | sed -n "/memory: usage/,/Killed/p"'))

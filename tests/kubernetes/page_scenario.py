@@ -61,7 +61,7 @@ def steps(release):
     assert status['Uid'].split() == ['65532'] * 4 and int(status['CapBnd'], 16) == 0, status
     assert (status['NoNewPrivs'], status['Seccomp']) == ('1', '2'), status
     assert release.cluster.guest.sh(f"awk '$2 == \"/\" {{ print $4 }}' {process}/mounts").startswith('ro,')
-    assert 1 << 29 < int(re.findall(r' memory_bytes_max=(\d+)', pod.log())[0]) <= 1 << 30
+    assert int(re.findall(r' memory_bytes_max=(\d+)', pod.log())[0]) == (1 << 30) // 5 * 4
 
     yield 'clients need a certificate of the client CA, and a user'
     for certificate in (None, 'members/orders/node', 'clients/root'):

@@ -151,7 +151,7 @@ struct Settings {
 
   Duration shutdown_timeout = Seconds(10);
   std::uint64_t queued_requests_max = 10'000;
-  std::uint64_t memory_bytes_max = 0;  // 0: all that the process may use
+  std::uint64_t memory_bytes_max = 0;  // 0: derived from what the process may use
   std::uint64_t queued_request_bytes_max = 64 << 20;
   std::uint64_t queued_peer_bytes_max = 256 << 20;
   std::uint64_t response_bytes_max = 256 << 20;

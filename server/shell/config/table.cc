@@ -244,11 +244,12 @@ std::vector<Setting> MakeSettings() {
              "Maximum size of the log that a leader keeps in memory for a live follower that lags "
              "or is receiving a snapshot. The rest is kept on disk."),
 
-      Number("memory-bytes-max", "Memory", kBytes, 0, 1024 * kGiB * 64, &S::memory_bytes_max,
-             "Memory limit of the node. Requests wait for memory, and are refused if they can "
-             "never fit. "
-             "Other limits are caps within it. 0: the limit of the cgroup, or the "
-             "machine's memory. At least 64 MiB."),
+      Number(
+          "memory-bytes-max", "Memory", kBytes, 0, 1024 * kGiB * 64, &S::memory_bytes_max,
+          "Memory limit of the node. Requests wait for memory, and are refused if they can "
+          "never fit. "
+          "Other limits are caps within it. 0: four fifths of the limit of the cgroup, or of the "
+          "machine's memory. At least 64 MiB."),
       Number("cache-bytes", "Limits", kBytes, 0, 1024 * kGiB, &C::cache_bytes,
              "Size of the cache of values. Other values are read from disk when needed."),
 

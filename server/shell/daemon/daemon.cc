@@ -271,7 +271,7 @@ void ReportReady(const Settings& settings, const Node::Addresses& addresses, Nod
 int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Output* output,
         int* stop_signal) {
   if (settings.memory_bytes_max == 0) {
-    settings.memory_bytes_max = MemoryLimit();
+    settings.memory_bytes_max = DefaultMemoryCeiling();
   }
   if (settings.client_threads == 0) {
     settings.client_threads = DefaultClientThreads(UsableProcessors());

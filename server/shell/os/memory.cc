@@ -92,6 +92,8 @@ std::uint64_t MemoryLimit(const fs::path& root) {
   return limit;
 }
 
+std::uint64_t DefaultMemoryCeiling(const fs::path& root) { return MemoryLimit(root) / 5 * 4; }
+
 void StartMemoryPurger(std::uint64_t ceiling_bytes) {
   if (mallctl != nullptr) {
     std::thread(PurgeNearCeiling, ceiling_bytes).detach();

@@ -12,6 +12,10 @@ namespace lockstep::server {
 // Reads /proc and /sys under `root`.
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
 
+// The default of memory-bytes-max. It leaves a fifth of MemoryLimit() to the kernel, which charges a cgroup for the
+// buffers of its sockets too.
+std::uint64_t DefaultMemoryCeiling(const std::filesystem::path& root = "/");
+
 // jemalloc keeps freed pages for seconds, which saves page faults. After a large delete they can be a third of a small
 // ceiling. Once three quarters of `ceiling_bytes` are resident, a background thread makes each thread release what it
 // frees, so that the limit no longer depends on when that thread runs. It lasts until the process exits.

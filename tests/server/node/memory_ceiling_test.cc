@@ -86,6 +86,7 @@ TEST(MemoryLimitTest, IsTheLowestOfTheCgroupAndItsAncestors) {
   EXPECT_EQ(MemoryLimit(root.path()), machine);
   write("sys/fs/cgroup/pods/memory.max", "5000\n");
   EXPECT_EQ(MemoryLimit(root.path()), 5000U);
+  EXPECT_EQ(DefaultMemoryCeiling(root.path()), 4000U);
 
   write("proc/self/cgroup", "5:cpu:/x\n4:memory:/docker/1\n");
   write("sys/fs/cgroup/memory/memory.limit_in_bytes", "7000\n");
