@@ -23,7 +23,8 @@ struct NewMember {
   bool promote = true;  // to be a voter once it has caught up
   NodeId replaces;      // with `promote`: who leaves in the same step; 0: nobody
   // It is the node that it replaces, with new files: a learner in the place of one that was to stay
-  // a learner, which leaves at once, since nobody counts on its vote.
+  // a learner, which leaves at once, since nobody counts on its vote. `replaces` must be the newest
+  // member at its peer address, or 0 if there is none.
   bool keeps_standing = false;
   std::uint32_t rules_known = kRulesKnown;
   // Of the cluster that it means, if it knows that: one that lost its files has been a member.

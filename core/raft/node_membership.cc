@@ -1,11 +1,24 @@
 // Node: who belongs to the cluster (Ongaro 2014, chapter 4).
 
+#include <algorithm>
+
 #include "core/assert.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/learner_tracker.h"
 #include "core/raft/node.h"
 
 namespace lockstep::raft {
+namespace {
+
+// Whether a member has been added at the address since `add` chose its predecessor. The two requests may come from two
+// starts of one machine. If both succeeded, one of the members would stay listed without ever running.
+bool HasStalePredecessor(const Membership& membership, const NewMember& add) {
+  return add.keeps_standing && std::ranges::any_of(membership.members, [&](const auto& each) {
+           return each.first > add.replaces && each.second.peer_address == add.peer_address;
+         });
+}
+
+}  // namespace
 
 std::variant<LogPosition, MembershipRefusal> Node::ChangeMembership(const MembershipChange& change,
                                                                     Instant now) {
@@ -35,6 +48,10 @@ std::variant<LogPosition, MembershipRefusal> Node::ChangeMembership(const Member
   auto changed = Change(latest.membership, change);
   if (auto* problem = std::get_if<std::string>(&changed)) {
     return MembershipRefusal{Kind::kInvalid, std::move(*problem)};
+  }
+  if (change.add && HasStalePredecessor(latest.membership, *change.add)) {
+    return MembershipRefusal{Kind::kNotNow,
+                             "another member has just joined at " + change.add->peer_address};
   }
   const auto& next = std::get<Membership>(changed);
   if (std::string lag = leader->learners.CheckPromotions(*this, change); !lag.empty()) {

@@ -260,6 +260,7 @@ absl::Status ChoosePredecessor(net::Environment& environment, const Settings& se
   if (previous == nullptr && !settings.auto_join) {
     return absl::OkStatus();  // the leader rejects it
   }
+  request->set_keeps_standing(true);  // the leader then checks that this choice is still right
   if (listed == nullptr) {
     return request->replaces() == 0
                ? absl::OkStatus()
@@ -277,7 +278,6 @@ absl::Status ChoosePredecessor(net::Environment& environment, const Settings& se
   }
   request->set_replaces(listed->node_id());  // this also removes that member's predecessors
   request->set_priority(listed->priority());
-  request->set_keeps_standing(true);
   return absl::OkStatus();
 }
 

@@ -120,6 +120,16 @@ bool HasRequestedMembers(const Membership& before, Membership requested, Members
   return requested == result;
 }
 
+// Whether a node that chose its predecessor by address has overlooked a later member there.
+bool OverlooksMember(const Membership& before, const MembershipChange& change) {
+  if (!change.add.has_value() || !change.add->keeps_standing) {
+    return false;
+  }
+  return std::any_of(
+      before.members.upper_bound(change.add->replaces), before.members.end(),
+      [&](const auto& each) { return each.second.peer_address == change.add->peer_address; });
+}
+
 bool HasLiveQuorum(const raft::Node& leader, const Membership& membership) {
   std::size_t voters = 0;
   std::size_t live = 0;
@@ -260,7 +270,7 @@ class MemberChangeChecker : public Checker {
       });
       pending.is_invalid = !requested.has_value();
       pending.is_busy |=
-          is_changing || raft.AwaitsVersion() ||
+          is_changing || raft.AwaitsVersion() || OverlooksMember(before, change) ||
           (requested.has_value() && (promotes_early || !HasLiveQuorum(raft, *requested)));
       return;
     }
@@ -277,6 +287,10 @@ class MemberChangeChecker : public Checker {
            raft.membership().index, ", but ",
            is_changing ? "the previous change or the first entry of its term is not committed yet"
                        : "no quorum of the new configuration (" + ToText(result) + ") is live");
+    }
+    if (OverlooksMember(before, change)) {
+      Fail("membership-change", node, "added a member at ", change.add->peer_address, " at index ",
+           raft.membership().index, ", but it does not replace the newest member at that address");
     }
     pending.requested = requested;
   }

@@ -347,6 +347,23 @@ TEST_F(ChangeTest, AnotherChangeWaitsForTheFirst) {
             "a membership change is in progress: voters 1 2 3, learner 4");
 }
 
+TEST_F(ChangeTest, AutoJoinMustReplaceTheNewestMemberAtItsAddress) {
+  const auto join = [](std::uint64_t incarnation, NodeId replaces) {
+    return MembershipChange{.add = NewMember{.incarnation = {incarnation},
+                                             .peer_address = "a:1",
+                                             .replaces = replaces,
+                                             .keeps_standing = true}};
+  };
+  cluster_.Elect(1);
+  Change(1, join(9, {}));
+  cluster_.Run(Milliseconds(300));
+  EXPECT_EQ(Refusal(1, join(10, {})), "another member has just joined at a:1");
+  Change(1, join(10, {4}));
+  cluster_.Run(Milliseconds(300));
+  EXPECT_EQ(Refusal(1, join(11, {4})), "another member has just joined at a:1");
+  EXPECT_EQ(Refusal(1, join(11, {5})), "allowed");
+}
+
 TEST_F(ChangeTest, ALeaderThatHasCommittedNothingChangesNothing) {
   cluster_.Drop([](const Message& message) {
     return std::holds_alternative<AppendEntriesReply>(message.body);
