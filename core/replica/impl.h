@@ -326,10 +326,7 @@ class Replica::Impl {
     return lent_memory_deadline_ && node_.now() < *lent_memory_deadline_;
   }
   // Whether the log must not grow until more of it is applied.
-  bool LogOutrunsApplying() const {
-    return is_applying() && memory_.has_limit() &&
-           BufferBytes() > memory_.Minimum(MemoryAccount::kRaft);
-  }
+  bool LogOutrunsApplying() const;
   // Whether the log has so many puts that are not applied that more would delay reads. REQUIRES: this node leads.
   bool PutsOutrunApplying();
   // Decides on a command that adds `bytes` to the index; kUnknown until the present log is applied.
@@ -339,7 +336,9 @@ class Replica::Impl {
   // If much of the index is history, makes the next entries compact and erase it. Returns whether there are such entries.
   bool EraseHistory();
   // The memory of the log, and of the changes that no checkpoint has stored.
-  std::uint64_t BufferBytes() const;
+  std::uint64_t BufferBytes() const { return LogBytes() + UnstoredBytes(); }
+  std::uint64_t LogBytes() const;
+  std::uint64_t UnstoredBytes() const;
   std::uint64_t CacheBytesMax() const;
   // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
   std::uint64_t CopiedBytesMax() const {

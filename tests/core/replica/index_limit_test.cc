@@ -217,6 +217,23 @@ TEST_F(FullIndexTest, ALeaderThatCannotApplyBoundsItsLog) {
   EXPECT_NE(cluster_.FindReply<kv::CommandResult>(last), nullptr);
 }
 
+TEST_F(FullIndexTest, AFollowerThatCannotApplyLeavesRoomForItsCheckpoints) {
+  MemoryHold unread = Lend(follower_);
+  const auto unapplied = [this] {
+    return cluster_.replica(follower_).node().durable_index().value -
+           follower().applied_index().value;
+  };
+  constexpr std::uint64_t kValueBytes = 10'000;
+  for (int i = 0; i < 30; ++i) {
+    cluster_.Put(leader_, "a", std::string(kValueBytes, 'v'));
+  }
+  EXPECT_GT(unapplied(), 0U);
+  EXPECT_LE(unapplied() * kValueBytes, kLimit / 16);
+  unread.Resize(0);
+  cluster_.Run(Seconds(3));
+  EXPECT_EQ(follower().revision(), cluster_.replica(leader_).machine().revision());
+}
+
 TEST_F(FullIndexTest, ASmallIndexServesReadsDuringAnInstallation) {
   BeginInstallation();
   EXPECT_EQ(ValueOf(ReadLocally()), "old");
