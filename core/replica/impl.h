@@ -326,7 +326,10 @@ class Replica::Impl {
     return lent_memory_deadline_ && node_.now() < *lent_memory_deadline_;
   }
   // Whether the log must not grow until more of it is applied.
-  bool LogOutrunsApplying() const;
+  bool LogOutrunsApplying() const { return is_applying() && AreBuffersFull(); }
+  bool AreBuffersFull() const {
+    return memory_.has_limit() && BufferBytes() > memory_.Minimum(MemoryAccount::kRaft);
+  }
   // Whether the log has so many puts that are not applied that more would delay reads. REQUIRES: this node leads.
   bool PutsOutrunApplying();
   // Decides on a command that adds `bytes` to the index; kUnknown until the present log is applied.
@@ -336,9 +339,7 @@ class Replica::Impl {
   // If much of the index is history, makes the next entries compact and erase it. Returns whether there are such entries.
   bool EraseHistory();
   // The memory of the log, and of the changes that no checkpoint has stored.
-  std::uint64_t BufferBytes() const { return LogBytes() + UnstoredBytes(); }
-  std::uint64_t LogBytes() const;
-  std::uint64_t UnstoredBytes() const;
+  std::uint64_t BufferBytes() const;
   std::uint64_t CacheBytesMax() const;
   // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
   std::uint64_t CopiedBytesMax() const {
@@ -353,7 +354,9 @@ class Replica::Impl {
            checkpoints_.row_bytes() > config_.memory_bytes_max / part_of_memory;
   }
   bool AwaitsCheckpoint() const {
-    return (checkpoints_.copied_bytes() > CopiedBytesMax() || RowsExceed(16)) &&
+    // The log of a follower that is catching up may leave no room for more rows than make a checkpoint due.
+    const bool has_many_rows = RowsExceed(AreBuffersFull() ? 64 : 16);
+    return (checkpoints_.copied_bytes() > CopiedBytesMax() || has_many_rows) &&
            !machine_.is_applying() && machine_.CanBeStored();
   }
   bool HasBacklog() const {

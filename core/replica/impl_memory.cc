@@ -112,23 +112,12 @@ void Replica::Impl::CountMemory() {
   }
 }
 
-bool Replica::Impl::LogOutrunsApplying() const {
-  // Applying small puts may fill the rows of two checkpoints. A leader admits too few at a time for that.
-  const std::uint64_t reserved =
-      node_.role() == raft::Role::kLeader ? 0 : config_.memory_bytes_max / 8;
-  return is_applying() && memory_.has_limit() &&
-         LogBytes() + std::max(UnstoredBytes(), reserved) > memory_.Minimum(MemoryAccount::kRaft);
-}
-
-std::uint64_t Replica::Impl::LogBytes() const {
+std::uint64_t Replica::Impl::BufferBytes() const {
   constexpr std::uint64_t kEntryBytes = 128;
   const raft::Log& log = node_.log();
-  return log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value);
-}
-
-std::uint64_t Replica::Impl::UnstoredBytes() const {
   // The backlog has its own copy of small values.
-  return std::max(checkpoints_.backlog_bytes(), checkpoints_.copied_bytes()) +
+  return log.bytes() + kEntryBytes * (log.last_index().value - log.base().index.value) +
+         std::max(checkpoints_.backlog_bytes(), checkpoints_.copied_bytes()) +
          checkpoints_.row_bytes() + checkpoints_.row_bytes_in_flight();
 }
 

@@ -65,36 +65,6 @@ class IndexLimitChecker : public Checker {
   std::uint64_t previous_bytes_ = 0;
 };
 
-// The margin would also hide a follower that accepts entries much faster than it applies them.
-class UnappliedLogChecker : public Checker {
- public:
-  using Checker::Checker;
-
-  void Started(const SimNode& node) override { durable_ = RaftOf(node).log().last_index(); }
-
-  void StepDone(const SimNode& node) override {
-    const raft::Node& raft = RaftOf(node);
-    const Index before = std::exchange(durable_, raft.durable_index());
-    if (durable_ <= before || raft.role() == Role::kLeader) {
-      return;
-    }
-    std::uint64_t bytes = 0;
-    const Index applied =
-        std::max(node.replica().machine().applied_index(), raft.log().base().index);
-    for (Index index = raft.appliable_index(); index > applied; index = index.Previous()) {
-      bytes += raft.log().At(index).payload.size();
-    }
-    // Its share, and as much again for what one step may receive.
-    if (const std::int64_t max = context_.settings.memory_bytes / 8; std::cmp_greater(bytes, max)) {
-      Fail("machine-limits", node, "acknowledges more entries while ", bytes >> 10,
-           " KiB wait to be applied, but those may take ", max >> 10);
-    }
-  }
-
- private:
-  Index durable_;
-};
-
 // A counter that has drifted stays wrong, so it is enough to recount now and then.
 class CounterChecker : public Checker {
  public:
@@ -203,7 +173,6 @@ void Checkers::AddUsageCheckers() {
   AddToEach<CounterChecker>();
   if (context_.settings.memory_bytes != 0) {
     AddToEach<IndexLimitChecker>();
-    AddToEach<UnappliedLogChecker>();
   }
 }
 

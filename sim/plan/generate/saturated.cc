@@ -70,9 +70,6 @@ void DrawAbsence(Random& random, Settings& settings) {
   settings.saturated_keys *= 4;
   settings.absence_us = 4'000'000;
   settings.spills_log = random.Between(1, 2);
-  if (settings.spills_log == 2) {
-    settings.slice_units = 16;  // the missed entries may arrive faster than they are applied
-  }
   DrawSpeeds(random, 1 << 20, settings);
   settings.filling_key_bytes = Pick(random, {0, 500, 900});
   settings.snapshot_bytes_per_second = Pick(random, {400'000, 400'000, 32 << 20});

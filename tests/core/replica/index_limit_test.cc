@@ -217,21 +217,30 @@ TEST_F(FullIndexTest, ALeaderThatCannotApplyBoundsItsLog) {
   EXPECT_NE(cluster_.FindReply<kv::CommandResult>(last), nullptr);
 }
 
-TEST_F(FullIndexTest, AFollowerThatCannotApplyLeavesRoomForItsCheckpoints) {
-  MemoryHold unread = Lend(follower_);
-  const auto unapplied = [this] {
-    return cluster_.replica(follower_).node().durable_index().value -
-           follower().applied_index().value;
-  };
-  constexpr std::uint64_t kValueBytes = 10'000;
-  for (int i = 0; i < 30; ++i) {
-    cluster_.Put(leader_, "a", std::string(kValueBytes, 'v'));
+TEST_F(FullIndexTest, AFollowerWithAFullLogCollectsFewRowsForItsCheckpoints) {
+  cluster_.RestartWith(follower_, [](ReplicaConfig& config) { config.slice_units = 16; });
+  cluster_.Run(Seconds(1));
+  MemoryHold unread = Lend(follower_);  // the log grows, and nothing is applied
+  for (int i = 0; i < 100; ++i) {
+    SubmitKeys(10);
+    cluster_.Run(Milliseconds(10));
   }
-  EXPECT_GT(unapplied(), 0U);
-  EXPECT_LE(unapplied() * kValueBytes, kLimit / 16);
+  for (int i = 0; i < 20; ++i) {
+    cluster_.Put(leader_, "a", std::string(10'000, 'v'));
+  }
+  const MemoryLedger& ledger = cluster_.replica(follower_).memory();
+  const std::uint64_t full = ledger.used(MemoryAccount::kRaft);
+  ASSERT_GT(full, ledger.Minimum(MemoryAccount::kRaft));
+
+  cluster_.StallCheckpoints(follower_);
   unread.Resize(0);
+  cluster_.Run(Seconds(1));
+  EXPECT_GT(follower().key_count(), 0U);
+  EXPECT_LT(ledger.used(MemoryAccount::kRaft), full + kLimit / 24);
+
+  cluster_.FinishCheckpoints(follower_);
   cluster_.Run(Seconds(3));
-  EXPECT_EQ(follower().revision(), cluster_.replica(leader_).machine().revision());
+  EXPECT_EQ(follower().key_count(), 1001U);
 }
 
 TEST_F(FullIndexTest, ASmallIndexServesReadsDuringAnInstallation) {
