@@ -11,7 +11,7 @@ from typing import Callable, NamedTuple
 import pytest
 
 import serve_twins as real
-from harness import auth, wait
+from harness import auth, run, wait
 from serve_twins import LEASE, MARK, QUIET, SILENT, Connection, Etcd, Simulated, Stream, outcome, send, settled
 
 pytest_plugins = ['serve_fixtures']
@@ -400,7 +400,7 @@ def test_fault_looks_like_the_real_event(programs, simulator, case):
     with ThreadPoolExecutor() as pool:
         results = pool.map(observe, [Etcd(programs, case), Simulated(programs, case, simulator)])
         (in_etcd, expected), (in_simulator, _) = results
-    if case.event is real.stop:
+    if case.event is real.stop and run('etcd', '--version').stdout.split()[2].startswith(('3.4.', '3.5.16')):
         # Debian's etcd 3.4 and 3.5.16 usually close a connection before they have sent GOAWAY. etcd 3.5.21 sends it.
         assert in_etcd['connection and GOAWAY'][0] in ('closed', 'reset')
         in_etcd['connection and GOAWAY'] = expected['connection and GOAWAY']
