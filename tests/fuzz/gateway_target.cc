@@ -12,6 +12,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/http/gateway.h"
+#include "server/shell/os/mailbox.h"
 #include "tests/fuzz/target.h"
 
 namespace lockstep::fuzz {
@@ -55,14 +56,15 @@ void ReadGatewayRequest(std::string_view bytes) {
                      etcdserverpb::AuthRoleGrantPermissionResponse>()},
       {"/etcdserverpb.Watch/Watch",
        {.open = [](rpc::Client* client) { return std::make_unique<AbortingWatch>(client); }}}};
-  static std::vector<std::function<void()>> tasks;
+  // The gateway translates large or busy bodies on a thread of its own, which adds tasks too.
+  static server::Mailbox<std::function<void()>> tasks;
   static server::etcd::Gateway gateway(
-      methods, [](std::function<void()> task) { tasks.push_back(std::move(task)); }, 1);
-  const auto run_tasks = [] {
-    while (!tasks.empty()) {
-      for (const std::function<void()>& task : std::exchange(tasks, {})) {
-        task();
-      }
+      methods, [](std::function<void()> task) { tasks.Put(std::move(task)); }, 1);
+  const auto await_and_run_tasks = [] {
+    std::vector<std::function<void()>> taken;
+    tasks.TakeAll(std::nullopt, &taken);
+    for (const std::function<void()>& task : taken) {
+      task();
     }
   };
   const auto take_until = [&bytes](char end) {
@@ -76,13 +78,19 @@ void ReadGatewayRequest(std::string_view bytes) {
   request.path = take_until('\n');
   const std::string_view name = take_until(':');
   request.TakeHeader(name, take_until('\n'));
-  request.body = bytes.substr(0, server::HttpResponse::kSmallBodyBytes - 1);  // read on this thread
-  std::unique_ptr<server::HttpResponse> response = gateway.Api(0).serve(std::move(request), [] {});
-  run_tasks();
-  const std::optional<server::HttpResponse::Chunk> chunk = response->Next();
-  CORE_ASSERT(chunk.has_value() && chunk->is_last && nlohmann::json::accept(chunk->text));
+  request.body = bytes;
+  std::unique_ptr<server::HttpResponse> response =
+      gateway.Api(0).serve(std::move(request), [] { tasks.Put([] {}); });
+  std::optional<server::HttpResponse::Chunk> chunk = response->Next();
+  while (!chunk.has_value()) {  // a lost response ends in the fuzzer's timeout
+    await_and_run_tasks();
+    chunk = response->Next();
+  }
+  CORE_ASSERT(chunk->is_last && nlohmann::json::accept(chunk->text));
   response.reset();
-  run_tasks();
+  while (tasks.size() > 0) {
+    await_and_run_tasks();
+  }
 }
 
 std::vector<std::string> GatewayRequests() {
