@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "core/raft/node.h"
 #include "core/random.h"
 #include "core/replica.h"
 #include "server/node/assembly/services.h"
