@@ -6,6 +6,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/codec.h"
 #include "core/raft/node.h"
 #include "tests/core/replica/replicas.h"
 
