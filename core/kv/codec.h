@@ -18,7 +18,7 @@ namespace lockstep::kv {
 
 // The newest formats, which this code writes where all members can read them. Of commands it reads
 // all up to this one, of snapshots this one and the one before.
-inline constexpr std::uint32_t kCommandVersion = 7;
+inline constexpr std::uint32_t kCommandVersion = 8;
 inline constexpr std::uint32_t kSnapshotVersion = 3;
 
 // What a command may be at most, whatever a node is configured to accept (lockstep::Limits must

@@ -42,10 +42,11 @@ struct Member {
 
 // The cluster version ("rules") decides what a committed entry does, so that members of different
 // releases apply it alike. A leader raises it once all members know a newer one. Release 0.1 knows 1.
-inline constexpr std::uint32_t kRulesKnown = 7;
+inline constexpr std::uint32_t kRulesKnown = 8;
 inline constexpr std::uint32_t kRulesOfRelease02 = 4;
 inline constexpr std::uint32_t kRulesOfRelease03 = 5;
 inline constexpr std::uint32_t kRulesOfRelease04 = 6;
+inline constexpr std::uint32_t kRulesOfRelease05 = 7;
 // Whoever knows these reads configurations that have an origin, or other rules than the first.
 inline constexpr std::uint32_t kRulesWithOrigin = 2;
 // From this version on, sessions have owners and keep no reply to a read, and a transaction that the

@@ -242,6 +242,7 @@ void SimNode::MakePerfect() {
 // Downgrades the files to the release that the previous process emulated, so that faults in this start hit their
 // migration. Corrupt files stay unchanged.
 void SimNode::DowngradeFiles() {
+  if (settings_.upgrade == 6) return;  // release 0.5 has the present formats
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
       "", machine_.vfs.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
       static_cast<std::uint64_t>(settings_.page_bytes));

@@ -198,7 +198,8 @@ class SimNode final : private Machine::Owner {
   std::uint32_t older_version() const {
     return settings_.upgrade == 3   ? raft::kRulesOfRelease02
            : settings_.upgrade == 4 ? raft::kRulesOfRelease03
-                                    : raft::kRulesOfRelease04;
+           : settings_.upgrade == 5 ? raft::kRulesOfRelease04
+                                    : raft::kRulesOfRelease05;
   }
   bool is_permanently_down() const {
     return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax;

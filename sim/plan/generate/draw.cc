@@ -126,7 +126,7 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
   if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {
     settings.upgrade = Pick(upgrade, {1, 1, 2});
   } else if (upgrade.Chance(1, 8)) {
-    settings.upgrade = Pick(upgrade, {3, 4, 5, 5});
+    settings.upgrade = Pick(upgrade, {3, 4, 5, 6});
   }
 
   if (Random window = seed.Child(kStore).Child(21); window.Chance(1, 2)) {

@@ -54,7 +54,7 @@ def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_p
         time.sleep(2)  # a log entry raises the cluster version
     member = cluster[1]
     member.stop()
-    assert 'the cluster is at version 7' in member.ctl('downgrade', '--data-dir', member.data_dir, code=4).stderr
+    assert 'the cluster is at version 8' in member.ctl('downgrade', '--data-dir', member.data_dir, code=4).stderr
     member.run(programs=old_programs, code=3)
     assert not (member.data_dir / 'join').exists(), 'the old release took the files for corrupt'
     member.start().wait_value('w-0', '0')

@@ -77,10 +77,10 @@ class DowngradeCommand final : public Command {
         storage::LockNodeFiles(data_dir_, "", identity, storage::Expect::kFiles,
                                storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
     const std::uint32_t version = ClusterVersionIn(files.stored);
-    if (version > raft::kRulesOfRelease04) {
+    if (version > raft::kRulesOfRelease05) {
       return absl::FailedPreconditionError(
           absl::StrCat(data_dir_, ": the cluster is at version ", version,
-                       ", which releases 0.1 to 0.4 cannot read. To roll back, restore a "
+                       ", which releases 0.1 to 0.5 cannot read. To roll back, restore a "
                        "snapshot with the older release"));
     }
     return files;
@@ -90,6 +90,8 @@ class DowngradeCommand final : public Command {
   absl::StatusOr<std::string> Downgrade() const {
     {
       LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
+      // Its file formats are the present ones.
+      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease05) return "0.5";
       if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease04) {
         LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k04));
         return "0.4";
