@@ -1,5 +1,6 @@
 #include "server/node/auth/simple_token.h"
 
+#include <algorithm>
 #include <charconv>
 #include <cstddef>
 #include <string>
@@ -16,6 +17,11 @@ constexpr std::size_t kTokenLetters = 16;
 // More than the 91 bits of the letters, and few enough for a std::string to hold without an allocation.
 constexpr std::size_t kDigestBytes = 15;
 
+// etcd waits until it has applied the index after a dot, before it refuses a token. A client that moves to etcd with
+// such a token would time out instead of logging in again. But release 0.5 accepts only the dot.
+constexpr std::string_view kSeparator = "-";
+constexpr std::string_view kSeparatorOfRelease05 = ".";
+
 std::string TokenDigestOf(std::string_view letters) {
   return Sha256::Of(letters).substr(0, kDigestBytes);
 }
@@ -24,7 +30,8 @@ std::string TokenDigestOf(std::string_view letters) {
 
 std::optional<kv::Credentials> ParseSimpleToken(std::string_view token) {
   constexpr std::size_t kIndexDigitsMax = 20;
-  if (token.size() > kTokenLetters + 1 + kIndexDigitsMax || token.find('.') != kTokenLetters) {
+  if (token.size() > kTokenLetters + 1 + kIndexDigitsMax ||
+      std::min(token.find(kSeparator), token.find(kSeparatorOfRelease05)) != kTokenLetters) {
     return std::nullopt;
   }
   std::uint64_t index = 0;
@@ -48,7 +55,9 @@ std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& no
                                                 .credentials = kv::Credentials::Member()});
   const auto* const result = std::get_if<kv::CommandResult>(&reply);
   if (const auto* const issued = std::get_if<kv::TokenIssued>(result)) {
-    return absl::StrCat(letters, ".", issued->token.value);
+    const bool is_mixed = node.directory->cluster_version() <= raft::kRulesOfRelease05;
+    return absl::StrCat(letters, std::string(is_mixed ? kSeparatorOfRelease05 : kSeparator),
+                        issued->token.value);
   }
   return reply;
 }

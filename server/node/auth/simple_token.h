@@ -1,4 +1,4 @@
-// Simple tokens: 16 random letters, a dot, and the index of the entry that issued them. The replicated state
+// Simple tokens: 16 random letters, a hyphen, and the index of the entry that issued them. The replicated state
 // holds only a hash of the letters.
 
 #ifndef LOCKSTEP_SERVER_NODE_AUTH_SIMPLE_TOKEN_H_

@@ -22,6 +22,11 @@ void PeerDirectory::SetMembership(const raft::Membership& membership) {
   UpdateTransport();
 }
 
+std::uint32_t PeerDirectory::cluster_version() const {
+  const net::MonitorLock lock(*monitor_);
+  return membership_.rules;
+}
+
 void PeerDirectory::SetDiscovered(NodeId node, const std::string& address) {
   const net::MonitorLock lock(*monitor_);
   if (membership_.Find(node) != nullptr && std::exchange(discovered_[node], address) != address) {

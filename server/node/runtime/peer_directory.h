@@ -92,6 +92,8 @@ class PeerDirectory {
   void SetTransport(PeerLinks* transport);
 
   void SetMembership(const raft::Membership& membership);
+  // Of the latest membership, which may be uncommitted: all of its members know this version.
+  std::uint32_t cluster_version() const;
 
   // Records that member `node` has responded at `address`, or has reported that address.
   void SetDiscovered(NodeId node, const std::string& address);

@@ -125,9 +125,10 @@ void Authenticate(ApiStep& step, const pb::AuthenticateRequest& request,
                 "the JWT has the user and the auth revision");
   } else if (step.ExpectResult<kv::TokenIssued>() != nullptr) {
     const ModelAuth::Token& issued = step.after.auth().tokens.at(step.after.index.value);
-    step.Expect(token.ends_with(absl::StrCat(".", step.after.index.value)) && issued.user == name &&
-                    !absl::StrContains(token, issued.digest),
-                "the token names its entry, which has its user and only its digest");
+    step.Expect(
+        token.substr(token.find_last_of(".-") + 1) == absl::StrCat(step.after.index.value) &&
+            issued.user == name && !absl::StrContains(token, issued.digest),
+        "the token names its entry, which has its user and only its digest");
   }
 }
 

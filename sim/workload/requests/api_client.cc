@@ -146,7 +146,7 @@ bool ApiClient::LogIn(const std::string& name, const std::string& password) {
   if (const std::optional<server::JwtClaims> claims = SimCrypto::ClaimsOf(token)) {
     credentials_ = {Proof::kJwt, claims->user, claims->revision};
   } else {
-    const std::uint64_t entry = std::stoull(token.substr(token.rfind('.') + 1));
+    const std::uint64_t entry = std::stoull(token.substr(token.find_last_of(".-") + 1));
     credentials_ = {
         Proof::kToken,
         user_.world.judge.reference().auth_history().at({entry}).tokens.at(entry).digest, entry};

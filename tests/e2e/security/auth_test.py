@@ -39,6 +39,16 @@ def test_token_survives_the_loss_of_the_leader_and_restarts(new_cluster):
         check_users(member)
 
 
+def test_etcd_refuses_a_token_without_waiting_for_its_index(member, new_cluster):
+    enable_auth(member.start(FAST_BCRYPT))
+    root = log_in(member, 'root')
+    for _ in range(50):  # more entries than etcd will have
+        member.put('k', **root)
+    etcd = new_cluster(1, REAL_ETCD)[1].start(FAST_BCRYPT)
+    etcd.retry('kv/range', {'key': b64('k')})
+    assert enable_auth(etcd).try_put('k', timeout=5, **log_in(member, 'root'))['message'] == INVALID_TOKEN
+
+
 def test_token_expires_unless_it_is_used(member):
     enable_auth(member.start(FAST_BCRYPT, '--auth-token-ttl=4'))
     unused, used = log_in(member, 'alice'), log_in(member, 'alice')
@@ -98,7 +108,7 @@ def test_lockstepctl_user_management_is_audited(member):
     audit = (member.directory / 'audit').read_text()
     records = [(each['user'], each['action'], each['subject']) for each in map(json.loads, audit.splitlines())]
     assert records[-2:] == [('alice', 'put', 'alice/"\n'), ('root', 'user-change-password', 'alice')], records
-    for secret in ('-secret', '$2', token.split('.')[0]):
+    for secret in ('-secret', '$2', token[:16]):
         assert secret not in audit + member.log(), secret
 
 
