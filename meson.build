@@ -61,6 +61,7 @@ threads_dep = dependency('threads')
 protobuf_dep = dependency('protobuf')
 protobuf_lite_dep = dependency('protobuf-lite')
 zstd_dep = dependency('libzstd')
+cpp.has_header('utf8cpp/utf8.h', required : true)
 absl_dep = [dependency('absl_statusor'), dependency('absl_btree'), dependency('absl_flat_hash_map'),
   dependency('absl_str_format'), dependency('absl_strings')]
 

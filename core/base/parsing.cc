@@ -1,9 +1,13 @@
 #include "core/base/parsing.h"
 
+#include <utf8cpp/utf8.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <limits>
 #include <string_view>
+
+#include "absl/strings/str_cat.h"
 
 namespace lockstep {
 namespace {
@@ -103,63 +107,6 @@ std::optional<std::uint64_t> FindUnit(const std::string& name, const NamedUnit (
   return std::nullopt;
 }
 
-void AppendUtf8(char32_t c, std::string* text) {
-  const auto tail = [&](int shift) {
-    text->push_back(static_cast<char>(0x80 | (c >> shift & 0x3F)));
-  };
-  if (c < 0x80) {
-    text->push_back(static_cast<char>(c));
-  } else if (c < 0x800) {
-    text->push_back(static_cast<char>(0xC0 | c >> 6));
-    tail(0);
-  } else if (c < 0x10000) {
-    text->push_back(static_cast<char>(0xE0 | c >> 12));
-    tail(6);
-    tail(0);
-  } else {
-    text->push_back(static_cast<char>(0xF0 | c >> 18));
-    tail(12);
-    tail(6);
-    tail(0);
-  }
-}
-
-std::string FromUtf16(std::string_view bytes, bool big_endian) {
-  std::string text;
-  const auto unit_at = [&](std::size_t i) -> char32_t {
-    const auto first = static_cast<unsigned char>(bytes[i]);
-    const auto second = static_cast<unsigned char>(bytes[i + 1]);
-    return big_endian ? static_cast<char32_t>(first << 8 | second)
-                      : static_cast<char32_t>(second << 8 | first);
-  };
-  for (std::size_t i = 0; i + 1 < bytes.size(); i += 2) {
-    char32_t c = unit_at(i);
-    if (c >= 0xD800 && c < 0xE000) {
-      const char32_t low = c < 0xDC00 && i + 3 < bytes.size() ? unit_at(i + 2) : 0;
-      const bool pair = low >= 0xDC00 && low < 0xE000;
-      c = pair ? 0x10000 + ((c - 0xD800) << 10) + (low - 0xDC00) : 0xFFFD;
-      i += pair ? 2 : 0;
-    }
-    AppendUtf8(c, &text);
-  }
-  if (bytes.size() % 2 != 0) {
-    AppendUtf8(0xFFFD, &text);
-  }
-  return text;
-}
-
-std::string ToUtf8WithoutBom(std::string_view bytes) {
-  constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
-  if (bytes.substr(0, 3) == kUtf8Mark) {
-    return std::string(bytes.substr(3));
-  }
-  const std::string_view mark = bytes.substr(0, 2);
-  if (mark == "\xFF\xFE" || mark == "\xFE\xFF") {
-    return FromUtf16(bytes.substr(2), mark == "\xFE\xFF");
-  }
-  return std::string(bytes);
-}
-
 }  // namespace
 
 std::optional<Duration> ParseDuration(std::string_view text, Duration unit) {
@@ -213,51 +160,29 @@ std::string LowerCase(std::string_view text) {
   return lower;
 }
 
-std::string DecodeText(std::string_view bytes) {
-  std::string text = ToUtf8WithoutBom(bytes);
-  if (text.find('\n') == std::string::npos) {
-    std::replace(text.begin(), text.end(), '\r', '\n');
+absl::StatusOr<std::string> DecodeText(std::string_view bytes, const std::string& name,
+                                       std::uint64_t first_line) {
+  const std::string_view valid(bytes.begin(),
+                               utf8::find_invalid(bytes.begin(), std::ranges::find(bytes, '\0')));
+  if (valid.size() < bytes.size()) {
+    const std::uint64_t line =
+        first_line + static_cast<std::uint64_t>(std::ranges::count(valid, '\n'));
+    return absl::InvalidArgumentError(
+        absl::StrCat(name, ":", line, ": the text is not UTF-8: save it as UTF-8"));
   }
-  return text;
+  return std::string(
+      bytes.substr(utf8::starts_with_bom(bytes.begin(), bytes.end()) ? sizeof(utf8::bom) : 0));
 }
 
 std::size_t Utf8Length(std::string_view bytes) {
-  const auto at = [bytes](std::size_t i) -> unsigned {
-    return i < bytes.size() ? static_cast<unsigned char>(bytes[i]) : 0;
-  };
-  const auto tail = [&at](std::size_t i) { return at(i) >= 0x80 && at(i) <= 0xBF; };
-  const unsigned first = at(0);
-  if (bytes.empty()) {
-    return 0;
-  }
-  if (first < 0x80) {
-    return 1;
-  }
-  if (first >= 0xC2 && first <= 0xDF) {
-    return tail(1) ? 2 : 0;
-  }
-  if (first >= 0xE0 && first <= 0xEF) {
-    const unsigned low = first == 0xE0 ? 0xA0 : 0x80;
-    const unsigned high = first == 0xED ? 0x9F : 0xBF;
-    return at(1) >= low && at(1) <= high && tail(2) ? 3 : 0;
-  }
-  if (first >= 0xF0 && first <= 0xF4) {
-    const unsigned low = first == 0xF0 ? 0x90 : 0x80;
-    const unsigned high = first == 0xF4 ? 0x8F : 0xBF;
-    return at(1) >= low && at(1) <= high && tail(2) && tail(3) ? 4 : 0;
+  for (std::size_t length = 1; length <= std::min<std::size_t>(bytes.size(), 4); ++length) {
+    if (IsUtf8(bytes.substr(0, length))) {
+      return length;
+    }
   }
   return 0;
 }
 
-bool IsUtf8(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const std::size_t length = Utf8Length(bytes);
-    if (length == 0) {
-      return false;
-    }
-    bytes.remove_prefix(length);
-  }
-  return true;
-}
+bool IsUtf8(std::string_view bytes) { return utf8::is_valid(bytes.begin(), bytes.end()); }
 
 }  // namespace lockstep

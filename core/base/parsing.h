@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/status/statusor.h"
 #include "core/types.h"
 
 namespace lockstep {
@@ -28,9 +29,11 @@ std::optional<bool> ParseSwitch(std::string_view text);
 // Converts ASCII letters to lower case.
 std::string LowerCase(std::string_view text);
 
-// Converts a text file to UTF-8 without a byte-order mark. Only input with a UTF-16 mark is transcoded, and invalid
-// UTF-16 becomes U+FFFD. If the text has no LF, each CR becomes LF.
-std::string DecodeText(std::string_view bytes);
+// Returns the text of a file or of standard input, without its byte-order mark. All text that users write passes
+// through here. Anything but UTF-8 gives InvalidArgument, "NAME:LINE: what to do". So does a null byte, as UTF-16 has
+// them. `first_line` is the number of the line with which `bytes` begin.
+absl::StatusOr<std::string> DecodeText(std::string_view bytes, const std::string& name,
+                                       std::uint64_t first_line = 1);
 
 // The length of the well-formed UTF-8 sequence at the front of `bytes` (RFC 3629, section 4);
 // 0 if there is none.

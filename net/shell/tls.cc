@@ -16,6 +16,7 @@
 #include <functional>
 
 #include "absl/strings/str_cat.h"
+#include "core/base/parsing.h"
 #include "core/base/status_macros.h"
 
 namespace lockstep::net {
@@ -26,10 +27,16 @@ constexpr unsigned int kReloadIntervalSeconds = 1;
 
 absl::Status CheckReadable(const std::string& path) {
   errno = 0;
-  const std::ifstream file(path);
-  return file.good() && file.rdbuf()->in_avail() >= 0
-             ? absl::OkStatus()
-             : absl::InvalidArgumentError(absl::StrCat(path, ": ", std::strerror(errno)));
+  std::ifstream file(path);
+  std::string bytes;
+  for (std::string line; std::getline(file, line);) {
+    absl::StrAppend(&bytes, line, "\n");
+  }
+  if (!file.is_open() || file.bad()) {
+    return absl::InvalidArgumentError(absl::StrCat(path, ": ", std::strerror(errno)));
+  }
+  const absl::Status text = DecodeText(bytes, path).status();
+  return text.ok() ? text : absl::InvalidArgumentError(absl::StrCat(text.message(), ", in PEM"));
 }
 
 // False if either file cannot be parsed: gRPC reports that.

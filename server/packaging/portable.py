@@ -28,7 +28,7 @@ PYTEST_PLUGIN = 'share/lockstep/python/pytest_lockstep.py'
 # glibc must match the system's loader and name service modules, and it loads libgcc_s.
 SYSTEM_LIBRARY = re.compile(r'lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so|ld-linux')
 # Packages that ldd cannot report: header-only libraries, and the simulator's static allocator.
-COMPILED_IN = ('libcli11-dev', 'nlohmann-json3-dev', 'libgoogle-perftools-dev')
+COMPILED_IN = ('libcli11-dev', 'nlohmann-json3-dev', 'libutfcpp-dev', 'libgoogle-perftools-dev')
 # What glibc_compat.c defines, and the minor version of the glibc that introduced it.
 COMPAT_SYMBOLS, COMPAT_GLIBC = ('arc4random', 'arc4random_buf'), 36
 
@@ -115,6 +115,15 @@ def add_manual(directory: Path) -> None:
         page.write_text(text, 'utf-8')
 
 
+def add_service(directory: Path) -> None:
+    """The Debian package's unit and settings, for an archive that is unpacked in /opt/lockstep."""
+    directory.mkdir(parents=True)
+    unit = (HERE / 'lockstepd.service').read_text('utf-8').replace('/usr/bin/', '/opt/lockstep/bin/')
+    unit = unit.replace('man:lockstepd(1) file:/usr/share/doc/lockstep-server/', f'file:/opt/lockstep/{DOCS}/')
+    (directory / 'lockstepd.service').write_text(unit, 'utf-8')
+    shutil.copyfile(HERE / 'node.toml', directory / 'node.toml')
+
+
 def bundle(build: Path, server: Path | None, tree: Path) -> int:
     """Creates the tree of both formats. Returns the minor version of the oldest glibc that runs it."""
     for name in PROGRAMS:
@@ -152,6 +161,7 @@ def checksum_line(file: Path, directory: Path) -> str:
 def make_archive(tree: Path, work: Path, version: str) -> Path:
     top = work / f'lockstep-{version}-linux-{platform.machine()}'
     shutil.copytree(tree, top)
+    add_service(top / 'share/lockstep/systemd')
     files = sorted(path for path in top.rglob('*') if path.is_file())
     (top / 'SHA256SUMS').write_text(''.join(checksum_line(file, top) for file in files))
     archive = work / f'{top.name}.tar.gz'

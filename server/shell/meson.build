@@ -1,7 +1,8 @@
 # What connects a node to the operating system: sockets, TLS, HTTP framing, threads and system calls.
 
 # The real file system, signals and child processes, for nodes and for tools.
-os_src = files('os/descendants.cc', 'os/interrupt.cc', 'os/read_file.cc', 'os/system_host.cc', 'os/write_back.cc')
+os_src = files('os/descendants.cc', 'os/interrupt.cc', 'os/private_files.cc', 'os/read_file.cc', 'os/system_host.cc',
+  'os/write_back.cc')
 os_deps = [node_base_dep, net_threads_dep]
 os_lib = static_library('os', os_src, include_directories : root_inc, dependencies : os_deps, override_options : unity)
 os_dep = declare_dependency(link_with : os_lib, dependencies : os_deps)
@@ -40,6 +41,7 @@ rpc_src = files(
   'rpc/http2_timeouts.cc',
   'rpc/http_api.cc',
   'rpc/loop_load.cc',
+  'rpc/origin_policy.cc',
   'rpc/port.cc',
   'rpc/port_loop.cc',
   'rpc/port_memory.cc',

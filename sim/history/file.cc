@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/base/parsing.h"
+#include "core/base/status_macros.h"
 
 namespace lockstep::sim::history {
 namespace {
@@ -409,10 +410,8 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
   std::string line;
   try {
     if (!ReadLine(in, limits.line_bytes_max, line)) ThrowLineError("the file is empty");
-    if (line.starts_with("\xFF\xFE") || line.starts_with("\xFE\xFF")) {
-      ThrowLineError("the file is UTF-16: save it as UTF-8");
-    }
-    Header header = ReadHeader(Parse(DecodeText(line)), model);
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string first, DecodeText(line, name));
+    Header header = ReadHeader(Parse(first), model);
     History& history = header.history;
     if (header.operations > limits.operations_max) {
       ThrowLineError("%d operations, more than %d", header.operations, limits.operations_max);
@@ -429,7 +428,8 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
       if (history.operations.size() == header.operations) {
         ThrowLineError("more than the %d operations of the header", header.operations);
       }
-      history.operations.push_back(ReadOperation(Parse(line), header));
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, DecodeText(line, name, line_number));
+      history.operations.push_back(ReadOperation(Parse(text), header));
       lines.push_back(line_number);
     }
     if (history.operations.size() != header.operations) {

@@ -97,7 +97,7 @@ class Hunter {
     }
     if (options_.junit.has_value()) {
       // Fails now rather than after the hunt, and leaves no earlier hunt's result.
-      ReplaceFile(*options_.junit, "");
+      ReplaceFile(*options_.junit, JunitErrorReport("the hunt did not finish"));
     }
     record_.double_check = options_.double_check;
     record_.beyond = options_.budget == Budget::kBeyond;

@@ -43,6 +43,15 @@ std::string JunitCase(const Finding& finding, const HuntSummary& summary) {
                       XmlText(failure.text.substr(0, failure.text.find('\n'))), XmlText(details)));
 }
 
+std::string JunitSuite(std::size_t tests, std::size_t failures, bool has_error, double seconds,
+                       const std::string& cases) {
+  return absl::StrFormat(R"(<?xml version="1.0" encoding="UTF-8"?>
+<testsuite name="lockstep-sim hunt" tests="%d" failures="%d" errors="%d" time="%.3f">
+%s</testsuite>
+)",
+                         tests, failures, has_error ? 1 : 0, seconds, cases);
+}
+
 }  // namespace
 
 std::string JunitReport(const HuntSummary& summary) {
@@ -61,12 +70,15 @@ std::string JunitReport(const HuntSummary& summary) {
             has_error ? absl::StrFormat(R"(<error message="%s"/>)", summary.Verdict().word) : "",
             "<system-out>", XmlText(summary.Text()), "</system-out>"));
   }
-  return absl::StrFormat(R"(<?xml version="1.0" encoding="UTF-8"?>
-<testsuite name="lockstep-sim hunt" tests="%d" failures="%d" errors="%d" time="%.3f">
-%s</testsuite>
-)",
-                         summary.findings.size() + (has_rest ? 1 : 0), summary.findings.size(),
-                         has_error ? 1 : 0, InSeconds(summary.record.took), cases);
+  return JunitSuite(summary.findings.size() + (has_rest ? 1 : 0), summary.findings.size(),
+                    has_error, InSeconds(summary.record.took), cases);
+}
+
+std::string JunitErrorReport(const std::string& error) {
+  const std::string content =
+      absl::StrFormat(R"(<error message="%s">%s</error>)",
+                      XmlText(error.substr(0, error.find('\n'))), XmlText(error));
+  return JunitSuite(1, 0, /*has_error=*/true, 0, JunitCase("the hunt", content));
 }
 
 }  // namespace lockstep::sim

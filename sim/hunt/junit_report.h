@@ -11,6 +11,8 @@ namespace lockstep::sim {
 
 // Has a failed case for each cause, and one case for all seeds that passed.
 std::string JunitReport(const HuntSummary& summary);
+// For a hunt that has no summary.
+std::string JunitErrorReport(const std::string& error);
 
 }  // namespace lockstep::sim
 

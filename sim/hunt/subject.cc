@@ -99,7 +99,12 @@ std::optional<Plan> ReadPlanFile(const std::string& path, const Application* app
     *error = "cannot read the plan " + path;
     return std::nullopt;
   }
-  std::optional<Plan> plan = ReadPlan(DecodeText(text.str()), error, application);
+  const absl::StatusOr<std::string> decoded = DecodeText(text.str(), path);
+  if (!decoded.ok()) {
+    *error = std::string(decoded.status().message());
+    return std::nullopt;
+  }
+  std::optional<Plan> plan = ReadPlan(*decoded, error, application);
   if (!plan.has_value()) {
     *error = path + " is no plan: " + *error;
   }

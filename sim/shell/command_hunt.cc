@@ -13,6 +13,7 @@
 #include "server/shell/os/read_file.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/hunt_report.h"
+#include "sim/hunt/junit_report.h"
 #include "sim/shell/command_runner.h"
 #include "sim/shell/fault_shrinker.h"
 #include "sim/shell/front.h"
@@ -206,7 +207,15 @@ int HuntCommand(const ServeCommand& command, HuntOptions options, const std::str
     throw UsageError("--double-check, --require-probes and --beyond do not apply to a command");
   }
   CatchInterrupts();
+  bool can_report = false;
   try {
+    if (options.junit.has_value()) {
+      if (options.folder.has_value()) {
+        std::filesystem::create_directories(*options.folder);  // the report may be in it
+      }
+      ReplaceFile(*options.junit, JunitErrorReport("the hunt did not finish"));
+      can_report = true;
+    }
     CommandRunner runner(command, &options);
     const ProgramProfile profile = runner.RunHealthy();
     if (Interrupted()) {
@@ -226,6 +235,13 @@ int HuntCommand(const ServeCommand& command, HuntOptions options, const std::str
     options.external = &subject;
     return Hunt(options, program);
   } catch (const std::runtime_error& error) {
+    try {
+      if (can_report) {
+        ReplaceFile(*options.junit, JunitErrorReport(error.what()));
+      }
+    } catch (const std::runtime_error& unwritten) {
+      throw UsageError(absl::StrCat(error.what(), "; ", unwritten.what()));
+    }
     throw UsageError(error.what());
   }
 }

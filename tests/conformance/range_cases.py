@@ -202,6 +202,7 @@ CASES = [
             ('a count', query(count_only=True), merged({'header': at(40), 'count': 40})),
             ('no key at all', {'key': 'none'}, merged({'header': at(40)})),
             ('a future revision', query(revision=rev(41)), FUTURE),
+            ('a sort target', query(sort_target='MOD', limit=5), merged(found(*FORTY[:5], count=40, more=True))),
             ('another order', query(sort_order='DESCEND'),
              Error('UNIMPLEMENTED', 'RangeStream does not support custom sort orders')),
             ('revision filters', query(min_mod_revision=1),

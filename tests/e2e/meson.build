@@ -11,11 +11,11 @@ python_tests = {
     'moved cluster', 'repair', 'restarts', 'snapshot', 'soak', 'stalled member', 'two clusters', 'value files',
     'discovery', 'idle', 'links', 'standby', 'standby etcd'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl cert', 'ctl import', 'ctl lock', 'doctor',
-    'health', 'inspect', 'next steps', 'programs'],
+    'health', 'inspect', 'next steps', 'programs', 'text'],
   'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'diagnostics', 'floods', 'jwt',
-    'tls', 'tls layouts', 'waiting calls'],
+    'origins', 'private files', 'tls', 'tls layouts', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
     'serve pytest', 'serve report', 'serve search', 'serve stand in'],
 }

@@ -66,6 +66,12 @@ def test_no_file_needs_a_newer_glibc_than_the_wheel_declares(prefix, packages):
     assert max(map(int, re.findall(r'GLIBC_2\.(\d+)', required))) == int(declared)
 
 
+def test_archive_has_a_systemd_unit(packages):
+    archive, = packages.glob('*.tar.gz')
+    files = run('tar', '-xzOf', archive, '--wildcards', '*/share/lockstep/systemd/*').stdout
+    assert 'ExecStart=/opt/lockstep/bin/lockstepd --config /etc/lockstep/node.toml' in files and 'node-id = 1' in files
+
+
 def test_licenses(prefix):
     licenses = prefix / 'share/doc/lockstep/licenses'
     terms, = licenses.glob('libmicrohttpd*.copyright')

@@ -32,7 +32,7 @@ def test_lists_only_what_is_missing(path):
     (path / 'grpc_cpp_plugin').unlink()
     assert missing(path, CXXFLAGS='-nostdinc', CPPFLAGS='', CPATH='') == {
         'protobuf-compiler-grpc': 'program grpc_cpp_plugin', 'libwslay-dev': 'header wslay/wslay.h',
-        'librapidcheck-dev': 'header rapidcheck/gtest.h'}
+        'libutfcpp-dev': 'header utf8cpp/utf8.h', 'librapidcheck-dev': 'header rapidcheck/gtest.h'}
 
 
 def test_lists_missing_libraries(path):

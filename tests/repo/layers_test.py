@@ -66,6 +66,7 @@ CORE_MAY_INCLUDE = {
     'absl/strings/string_view.h', 'absl/types/span.h',
     'google/protobuf/arena.h', 'google/protobuf/io/coded_stream.h',
     'google/protobuf/io/zero_copy_stream_impl_lite.h', 'google/protobuf/message_lite.h', 'zstd.h',
+    'absl/status/statusor.h', 'utf8cpp/utf8.h',
 }
 
 # What would let real time, threads, chance or a hash's order into a simulated run.

@@ -149,6 +149,8 @@ struct Settings {
   std::string standby_user_file;  // holds NAME:PASSWORD
   std::vector<Address> standby_trusted_addresses;
 
+  std::vector<std::string> cors_origins;  // "*" allows all origins
+
   Duration shutdown_timeout = Seconds(10);
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t memory_bytes_max = 0;  // 0: derived from what the process may use
@@ -175,8 +177,7 @@ struct Settings {
   // The idle time after which a client is pinged (0: never), and the time that it has to respond.
   Duration client_keepalive_interval = Seconds(10);
   Duration client_keepalive_timeout = Seconds(5);
-  bool serves_json = true;                // etcd's JSON gateway
-  std::vector<std::string> cors_origins;  // "*" allows all origins
+  bool serves_json = true;  // etcd's JSON gateway
   // The hosts that plaintext HTTP requests may name. Empty, or with "*": all.
   std::vector<std::string> allowed_hosts;
 

@@ -159,7 +159,9 @@ Task<absl::Status> ServeHash(MultiStepCall& call, [[maybe_unused]] Request reque
 // ---- RangeStream
 
 absl::Status CheckStreamable(const kv::Range& range) {
-  if (range.order == kv::SortOrder::kDescending || range.target != kv::SortTarget::kKey) {
+  // etcd accepts any target if no order is given.
+  if (range.order == kv::SortOrder::kDescending ||
+      (range.order == kv::SortOrder::kAscending && range.target != kv::SortTarget::kKey)) {
     return absl::UnimplementedError("RangeStream does not support custom sort orders");
   }
   const Revision none;
@@ -180,8 +182,10 @@ Task<absl::Status> ServeRangeStream(MultiStepCall& call, pb::RangeRequest reques
   kv::Range& range = *decoded;
   const std::uint64_t limit = range.limit == 0 ? UINT64_MAX : range.limit;
 
-  // The first read also returns the total count, and fixes the revision.
-  range.limit = std::min(limit, call.node().thresholds.scan_first_keys);
+  // The first read also returns the total count, and fixes the revision. Only key order allows further reads.
+  if (range.target == kv::SortTarget::kKey) {
+    range.limit = std::min(limit, call.node().thresholds.scan_first_keys);
+  }
   RequestBody body = Read{.keys = {},
                           .consistency = request.serializable() ? Consistency::kSerializable
                                                                 : Consistency::kLinearizable,

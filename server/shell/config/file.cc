@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "core/base/parsing.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/read_file.h"
@@ -89,13 +88,13 @@ absl::Status Apply(const std::string& path, const std::string& key, const toml::
 }  // namespace
 
 absl::Status ReadConfigFile(const std::string& path, Settings* settings) {
-  const absl::StatusOr<std::string> text = ReadFile(path);
+  const absl::StatusOr<std::string> text = ReadTextFile(path);
   if (!text.ok()) {
     return text.status();
   }
   toml::table table;
   try {
-    table = toml::parse(DecodeText(*text), path);
+    table = toml::parse(*text, path);
   } catch (const toml::parse_error& failure) {
     return At(path, failure.source(), std::string(failure.description()));
   }

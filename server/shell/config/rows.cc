@@ -133,6 +133,15 @@ Setting DialedList(const char* name, const char* group, std::vector<Address> Set
   return {name, group, "HOST:PORT", help, SettingKind::kList, ListSetter(field, &AddDialed)};
 }
 
+Setting TextList(const char* name, const char* group, const char* value_name,
+                 std::vector<std::string> Settings::*field, const char* help) {
+  const auto add = [](const std::string& text, std::vector<std::string>* texts) {
+    texts->push_back(text);
+    return absl::OkStatus();
+  };
+  return {name, group, value_name, help, SettingKind::kList, ListSetter(field, add)};
+}
+
 Setting MemberList(const char* name, const char* group, std::map<NodeId, Member> Settings::*field,
                    const char* help) {
   const char* const value_name = "ID=PEER_ADDRESS[,CLIENT_ADDRESS]";

@@ -142,6 +142,9 @@ Setting Dialed(const char* name, const char* group, std::optional<Address> Setti
 Setting DialedList(const char* name, const char* group, std::vector<Address> Settings::*field,
                    const char* help);
 
+Setting TextList(const char* name, const char* group, const char* value_name,
+                 std::vector<std::string> Settings::*field, const char* help);
+
 // A list of ID=PEER_ADDRESS[,CLIENT_ADDRESS].
 Setting MemberList(const char* name, const char* group, std::map<NodeId, Member> Settings::*field,
                    const char* help);

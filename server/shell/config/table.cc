@@ -139,6 +139,9 @@ std::vector<Setting> MakeSettings() {
              "Address to listen on for clients."),
       Listen("listen-metrics", "Addresses", "off", &S::listen_metrics,
              "Address to serve Prometheus metrics (/metrics) and health endpoints on, or 'off'."),
+      TextList("cors", "Addresses", "ORIGIN", &S::cors_origins,
+               "Origin of web pages that may use the API, such as https://app.example.com; once "
+               "for each. Requests of other pages are refused."),
 
       Text("cert-file", "Encryption", "PATH", &AcceptAny, &S::cert_file,
            "Path to the server certificate chain (PEM) for clients. If set, clients must use TLS. "

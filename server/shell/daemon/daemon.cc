@@ -3,7 +3,6 @@
 #include <google/protobuf/stubs/logging.h>
 #include <pthread.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -44,6 +43,7 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/os/memory.h"
+#include "server/shell/os/private_files.h"
 #include "server/shell/os/processors.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
@@ -151,7 +151,7 @@ std::string OpenLog(const std::vector<std::string>& names, Output* output) {
     } else if (name == "stdout") {
       output->log.push_back(&output->standard);
     } else {
-      auto file = LineWriter::OpenFile(name, 0640);
+      auto file = LineWriter::OpenFile(name, SharedMode(0640));
       if (!file.ok()) {
         return absl::StrCat("--log-outputs: ", file.status().message());
       }
@@ -420,8 +420,11 @@ int RunDaemon(int argc, char** argv, const StateMachineType* state_machine) {
   }
   invocation->settings.core.state_machine = state_machine;
   const Settings& settings = invocation->settings;
-  // Deny other users access to the data. Group permissions are left to the operator.
-  umask(umask(0) | 0007);
+  MakeNewFilesPrivate();
+  MakeDataPrivate(settings.data_dir);
+  if (!settings.wal_dir.empty()) {
+    MakeDataPrivate(settings.wal_dir);
+  }
   const sigset_t signals = BlockSignals();
   // Never destroyed.
   auto* const output = new Output();

@@ -55,6 +55,19 @@ rpc::Methods ClientMethods(LoopServices& services, const RpcTable& extra) {
   return methods;
 }
 
+OriginPolicy OriginPolicyOf(const Settings& settings) {
+  OriginPolicy policy{.origins = settings.cors_origins, .own_hosts = settings.allowed_hosts};
+  policy.own_hosts.push_back(settings.advertised_client_address().host);
+  policy.own_hosts.push_back(settings.advertised_peer_address().host);
+  for (const std::string& text :
+       settings.etcd ? settings.etcd->client_urls : std::vector<std::string>()) {
+    if (const absl::StatusOr<Url> url = ParseUrl(text); url.ok()) {
+      policy.own_hosts.push_back(url->address.host);
+    }
+  }
+  return policy;
+}
+
 // Load balancers use /version as a health check.
 std::optional<Page> FindPeerPage(const std::string& target) {
   return target.substr(0, target.find('?')) == "/version" ? std::optional(VersionPage())
@@ -117,6 +130,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                                   Metrics* metrics, const NodeLog* log,
                                                   const Pages& find_page) {
   rpc::PortOptions monitors = options;
+  monitors.api.origin_policy = OriginPolicyOf(settings);
   monitors.memory = UnlimitedMemory();
   options.on_refused = [this] { ++refused_; };
   options.name = "clients";
@@ -148,8 +162,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   if (settings.serves_json) {
     options.api = gateway_->Api(JsonBodyBytesMax(settings));
   }
-  options.api.cors_origins = settings.cors_origins;
-  options.api.allowed_hosts = settings.allowed_hosts;
+  options.api.origin_policy = monitors.api.origin_policy;
+  options.api.origin_policy.only_hosts = settings.allowed_hosts;
   absl::StatusOr<std::unique_ptr<HttpServer>> pages =
       HttpServer::Start(find_page, options.api, limits);
   if (!pages.ok()) {
@@ -204,7 +218,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   }
   // A separate server, so that access to metrics gives no access to the API.
   limits.connections_bytes_max = ShareOfMemory(settings, 16, 256 << 20);
-  pages = HttpServer::Start(find_page, {}, limits);
+  pages = HttpServer::Start(find_page, monitors.api, limits);
   if (!pages.ok()) {
     return metrics_listeners_.CannotListen(pages.status());
   }
@@ -214,8 +228,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     monitors.name = "monitors";
     monitors.anonymous.requires_credentials = [] { return true; };
     monitors.pages = find_page;
-    monitors.serve_http = [this](int connection, const std::string&, bool) {
-      metrics_pages_->Serve(connection);
+    monitors.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
+      metrics_pages_->Serve(connection, peer, is_encrypted);
     };
     metrics_port_ = std::make_unique<rpc::Port>(std::move(monitors));
   }
@@ -264,20 +278,22 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
             }
           },
           runtime->context().incarnation),
+      api_{.origin_policy = OriginPolicyOf(*runtime->context().settings)},
       port_(WithRaft(std::move(options))) {}
 
 rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
   service_.AddTo(&options.methods);
   options.after_turn = [this] { service_.Flush(); };
   options.pages = &FindPeerPage;
-  options.serve_http = [this](int connection, const std::string&, bool) {
-    pages_->Serve(connection);
+  options.api = api_;
+  options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
+    pages_->Serve(connection, peer, is_encrypted);
   };
   return options;
 }
 
 std::optional<StartFailure> PeerEndpoint::Listen() {
-  absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(&FindPeerPage);
+  absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(&FindPeerPage, api_);
   if (!pages.ok()) {
     return listeners_.CannotListen(pages.status());
   }

@@ -118,6 +118,7 @@ class PeerEndpoint {
 
   Listeners& listeners_;
   PeerService service_;
+  const HttpApi api_;                  // has no paths
   std::unique_ptr<HttpServer> pages_;  // serves /version over HTTP/1.1
   rpc::Port port_;
 };

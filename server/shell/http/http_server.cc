@@ -24,6 +24,7 @@
 #include "absl/strings/str_split.h"
 #include "server/node/rpc/call_policy.h"
 #include "server/shell/http/websocket.h"
+#include "server/shell/rpc/socket.h"
 
 namespace lockstep::server {
 namespace {
@@ -198,6 +199,15 @@ struct HttpServer::Callbacks {
     }
   }
 
+  static RequestSource SourceOf(const Request& request) {
+    return {.origin = HeaderOf(request.handle, MHD_HTTP_HEADER_ORIGIN),
+            .host = HeaderOf(request.handle, MHD_HTTP_HEADER_HOST),
+            .fetch_site = HeaderOf(request.handle, "Sec-Fetch-Site"),
+            .user_agent = HeaderOf(request.handle, MHD_HTTP_HEADER_USER_AGENT),
+            .is_encrypted = request.connection->is_encrypted,
+            .is_loopback = rpc::IsLocalPeer(request.connection->peer)};
+  }
+
   static MHD_Result Handle(void* server, MHD_Connection* connection, const char* path,
                            const char* method, const char* version, const char* upload,
                            std::size_t* upload_size, void** seen) {
@@ -221,12 +231,8 @@ struct HttpServer::Callbacks {
       }
       return MHD_YES;
     }
-    if (!request.connection->is_encrypted &&
-        !self.api_.AllowsHost(HeaderOf(connection, MHD_HTTP_HEADER_HOST))) {
-      return QueuePage(
-          self.api_, connection,
-          {"text/plain", "this Host is not allowed: use TLS, or see --host-whitelist\n",
-           MHD_HTTP_MISDIRECTED_REQUEST});
+    if (const auto refusal = self.api_.origin_policy.Check(SourceOf(request))) {
+      return QueuePage(self.api_, connection, {"text/plain", refusal->text, refusal->code});
     }
     const std::string_view name = method;
     if (name == MHD_HTTP_METHOD_OPTIONS) {
@@ -280,13 +286,6 @@ struct HttpServer::Callbacks {
           {"text/plain", "only WebSocket version 13 is supported\n", MHD_HTTP_BAD_REQUEST},
           "Sec-WebSocket-Version", "13");
     }
-    // Browsers let any origin open a WebSocket, and leave the check to the server.
-    const std::string origin = HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN);
-    if (!origin.empty() && !self.api_.Allows(origin)) {
-      return QueuePage(
-          self.api_, connection,
-          {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
-    }
     // If there are several tokens, the first counts.
     HttpRequest head = RequestOf(connection, "POST", path, request.connection->peer);
     const std::optional<std::string> offered = TokenOfSubprotocols(connection);
@@ -294,9 +293,7 @@ struct HttpServer::Callbacks {
       head.TakeHeader("authorization", *offered);
     }
     const char* const cookie = MHD_lookup_connection_value(connection, MHD_COOKIE_KIND, "token");
-    if (cookie != nullptr &&
-        self.api_.AllowsCookie(origin, HeaderOf(connection, MHD_HTTP_HEADER_HOST),
-                               request.connection->is_encrypted)) {
+    if (cookie != nullptr && self.api_.origin_policy.AllowsCookie(SourceOf(request))) {
       head.TakeHeader("authorization", cookie);
     }
     head.has_more = true;
@@ -462,6 +459,9 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpA
 }
 
 void HttpServer::Serve(int connection, std::string peer, bool is_encrypted) {
+  if (peer.empty()) {
+    peer = rpc::PeerOf(connection, 0);
+  }
   const net::MutexLock lock(mutex_);
   accepted_.push_back(
       {.descriptor = connection, .peer = std::move(peer), .is_encrypted = is_encrypted});

@@ -56,7 +56,7 @@ class HttpServer {
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
-  // Takes ownership of a socket and serves it. Thread-safe.
+  // Takes ownership of a socket and serves it. `peer` is needed for a relayed connection. Thread-safe.
   void Serve(int connection, std::string peer = "", bool is_encrypted = false);
 
  private:

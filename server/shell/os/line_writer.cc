@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -37,10 +38,14 @@ struct FileWriters {
 };
 
 absl::StatusOr<int> OpenToAppend(const std::string& path, mode_t mode, int flags) {
+  const bool is_new = access(path.c_str(), F_OK) != 0;
   const int descriptor =
       open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | flags, mode);
   if (descriptor < 0) {
     return absl::InvalidArgumentError(absl::StrCat(path, ": ", std::strerror(errno)));
+  }
+  if (is_new) {
+    fchmod(descriptor, mode);  // the umask is that of the data
   }
   return descriptor;
 }

@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/shell/os/private_files.h"
 
 namespace lockstep::server {
 namespace {
@@ -211,6 +212,7 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::BindUnix(const std::string& 
       listen(listener->sockets_.front(), SOMAXCONN) != 0) {
     return fail(std::strerror(errno));
   }
+  chmod(path.c_str(), SharedMode(0777));  // the umask is that of the data
   listener->path_ = path;
   return listener;
 }

@@ -88,6 +88,14 @@ std::uint64_t MemoryLimit(const fs::path& root) {
         limit = std::min(limit, bytes);
       }
     }
+    // With cgroup v1, this includes the limits of ancestors that a container cannot see.
+    std::ifstream statistics(directory / "memory.stat");
+    std::string name;
+    for (std::uint64_t bytes = 0; statistics >> name >> bytes;) {
+      if (name == "hierarchical_memory_limit" && bytes > 0) {
+        limit = std::min(limit, bytes);
+      }
+    }
   }
   return limit;
 }

@@ -7,6 +7,8 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
+#include "core/base/parsing.h"
+#include "core/base/status_macros.h"
 
 namespace lockstep::server {
 namespace {
@@ -45,6 +47,16 @@ absl::StatusOr<std::string> ReadFile(const std::string& path) {
 
 absl::StatusOr<std::string> ReadStandardInput() {
   return ReadToEnd(STDIN_FILENO, "standard input");
+}
+
+absl::StatusOr<std::string> ReadTextFile(const std::string& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
+  return DecodeText(bytes, path);
+}
+
+absl::StatusOr<std::string> ReadTextFromStandardInput() {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadStandardInput());
+  return DecodeText(bytes, "standard input");
 }
 
 }  // namespace lockstep::server

@@ -204,6 +204,8 @@ bool Http2Connection::BeginStream(std::int32_t id) {
   current_ = streams_.emplace(id, std::make_unique<Stream>(this, id)).first->second.get();
   current_->last_progress = now_;
   last_found_ = current_;
+  source_.host.clear();
+  source_.fetch_site.clear();
   abuse_score_ = std::max(0, abuse_score_ - kControlFramesPerCall);
   return true;
 }
@@ -244,6 +246,12 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
                   : value == "HEAD"    ? Stream::Verb::kHead
                   : value == "OPTIONS" ? Stream::Verb::kOptions
                                        : Stream::Verb::kOther;
+  } else if (name == ":authority") {
+    source_.host = value;
+  } else if (name == ":scheme") {
+    source_.is_encrypted = value == "https";
+  } else if (name == "sec-fetch-site") {
+    source_.fetch_site = value;
   } else if (name == "content-type") {
     stream.is_grpc = IsGrpc(value);
   } else if (name == "grpc-timeout") {
@@ -263,6 +271,16 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
 }
 
 void Http2Connection::EndHeaders(Stream& stream) {
+  // Browsers use HTTP/2 only with TLS, so a request without an Origin cannot be from a rebound page.
+  if (!stream.is_grpc && !stream.origin.empty()) {
+    source_.origin = stream.origin;
+    if (std::optional<HttpRefusal> refusal = dependencies_.api.origin_policy.Check(source_)) {
+      stream.ignores_input = true;
+      stream.refusal = refusal->code;
+      stream.refusal_text = std::move(refusal->text);
+      return;
+    }
+  }
   is_anonymous() ? CheckCredentials(stream) : BeginCall(stream);
 }
 

@@ -247,7 +247,8 @@ class Http2Connection {
   Stream* last_found_ = nullptr;                      // saves a lookup
   const Methods::value_type* last_method_ = nullptr;  // likewise
   Stream* current_ = nullptr;                         // the stream whose headers are being received
-  std::deque<std::int32_t> waiting_;                  // complete requests that cannot be served yet
+  RequestSource source_;  // of current_; reused, so that a gRPC call allocates nothing for it
+  std::deque<std::int32_t> waiting_;  // complete requests that cannot be served yet
   std::deque<std::int32_t> waiting_pages_;
   std::int32_t page_stream_ = 0;                    // the stream whose page is being rendered
   std::deque<std::int32_t> unblocked_;              // exchanges for ServeWaiting() to resume

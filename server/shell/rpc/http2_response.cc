@@ -185,7 +185,14 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
 void Http2Connection::RespondHttpError(Stream& stream, int status) {
   stream.ignores_input = true;
   stream.refusal = 0;
-  RespondHttp(stream, status, "", 0);
+  if (stream.refusal_text.empty()) {
+    RespondHttp(stream, status, "", 0);
+    return;
+  }
+  stream.out = std::exchange(stream.refusal_text, {});
+  stream.finished = true;
+  stream.CountUnsent();
+  RespondHttp(stream, status, "text/plain", stream.out.size());
 }
 
 // Unless the response has begun, sends a single Trailers-Only frame.

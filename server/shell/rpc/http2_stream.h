@@ -247,6 +247,7 @@ struct Http2Connection::Stream final : public Client {
   int messages = 0;
   bool half_closed = false;    // the client has sent END_STREAM
   bool ignores_input = false;  // the response is decided
+  std::string refusal_text;    // the body that goes with `refusal`
   int refusal = 0;             // an HTTP status to send once the request has ended
 
   std::unique_ptr<Call> call;          // null while it is being served

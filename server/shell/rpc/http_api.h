@@ -16,6 +16,7 @@
 
 #include "absl/status/status.h"
 #include "core/types.h"
+#include "server/shell/rpc/origin_policy.h"
 
 namespace lockstep::server {
 
@@ -86,18 +87,9 @@ struct HttpApi {
       serve = nullptr;
   // A larger body is not received.
   std::size_t body_bytes_max = 0;
-  // The origins that may call the API and the server's other endpoints; "*" allows all.
-  std::vector<std::string> cors_origins = {};
-  // The hosts that requests without TLS may name, against DNS rebinding. Empty, or with "*": all.
-  std::vector<std::string> allowed_hosts = {};
+  OriginPolicy origin_policy = {};  // also for the server's pages
 
   bool Serves(const std::string& path) const { return serves != nullptr && serves(path); }
-  bool Allows(std::string_view origin) const;
-  // Whether a web page of `origin` may authenticate with its user's cookie: it is of `host` itself, or is listed
-  // by name. "*" does not count, or any site could act as the user. Only browsers send an origin.
-  bool AllowsCookie(std::string_view origin, std::string_view host, bool is_encrypted) const;
-  // `host` is the header Host, perhaps with a port.
-  bool AllowsHost(std::string_view host) const;
   // Returns the extra response headers, with lower-case names, for `status`, the content type, and the request's
   // Origin, which may be empty.
   std::vector<std::pair<std::string, std::string>> Headers(int status, std::string_view type,

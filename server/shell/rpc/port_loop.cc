@@ -67,31 +67,6 @@ void LimitUnsentBytes(int connection) {
   setsockopt(connection, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax, sizeof(kUnsentBytesMax));
 }
 
-// Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
-std::string PeerOf(int connection, std::uint64_t id) {
-  sockaddr_storage address{};
-  socklen_t length = sizeof(address);
-  if (getpeername(connection, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
-    return "unknown";
-  }
-  if (address.ss_family == AF_UNIX) {
-    return absl::StrCat("unix:", id);
-  }
-  std::array<char, INET6_ADDRSTRLEN> text{};
-  if (address.ss_family == AF_INET6) {
-    const auto& v6 = reinterpret_cast<const sockaddr_in6&>(address);
-    if (IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr)) {
-      inet_ntop(AF_INET, &v6.sin6_addr.s6_addr[12], text.data(), text.size());
-      return absl::StrCat("ipv4:", text.data(), ":", ntohs(v6.sin6_port));
-    }
-    inet_ntop(AF_INET6, &v6.sin6_addr, text.data(), text.size());
-    return absl::StrCat("ipv6:%5B", text.data(), "%5D:", ntohs(v6.sin6_port));
-  }
-  const auto& v4 = reinterpret_cast<const sockaddr_in&>(address);
-  inet_ntop(AF_INET, &v4.sin_addr, text.data(), text.size());
-  return absl::StrCat("ipv4:", text.data(), ":", ntohs(v4.sin_port));
-}
-
 }  // namespace
 
 PortLoop::PortLoop(PortOptions options, PortState* port)

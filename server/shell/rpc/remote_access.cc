@@ -1,11 +1,12 @@
 #include "server/shell/rpc/remote_access.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <memory>
 #include <string>
-#include <string_view>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "server/shell/os/read_file.h"
 #include "server/shell/rpc/client_connection.h"
 #include "server/shell/rpc/pooled_transport.h"
@@ -14,24 +15,37 @@
 namespace lockstep::server {
 namespace {
 
+// Kubernetes keeps a Secret's files in a directory whose name begins with two dots. Their default mode is 0644, but
+// only the pod can reach them.
+bool IsReadableByAll(const std::string& path) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  const fs::path file = fs::canonical(path, error);
+  return !error && !file.parent_path().filename().string().starts_with("..") &&
+         (fs::status(file, error).permissions() & fs::perms::others_read) != fs::perms::none;
+}
+
 absl::Status ReadUserFile(const std::string& path, RemoteAccess* access) {
-  const absl::StatusOr<std::string> contents = ReadFile(path);
-  if (!contents.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("standby-user-file: ", contents.status().message()));
+  const auto refuse = [](const auto&... cause) {
+    return absl::InvalidArgumentError(absl::StrCat("standby-user-file: ", cause...));
+  };
+  const absl::StatusOr<std::string> text = ReadTextFile(path);
+  if (!text.ok()) {
+    return refuse(text.status().message());
   }
-  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-  std::string_view line = *contents;
-  line.remove_prefix(line.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
-  line = line.substr(0, line.find_last_not_of("\r\n") + 1);
-  const std::size_t colon = line.find(':');
-  if (colon == 0 || colon == std::string_view::npos ||
-      line.find_first_of(std::string_view("\n\0", 2)) != std::string_view::npos) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "standby-user-file: ", path, ": expected one line of NAME:PASSWORD, in UTF-8"));
+  if (IsReadableByAll(path)) {
+    return refuse(path,
+                  ": all users can read this password: give the file to the user of lockstepd, "
+                  "with mode 0600");
   }
-  access->user = line.substr(0, colon);
-  access->password = line.substr(colon + 1);
+  const std::vector<std::string> lines =
+      absl::StrSplit(*text, absl::ByAnyChar("\r\n"), absl::SkipWhitespace());
+  const std::size_t colon = lines.size() == 1 ? lines.front().find(':') : std::string::npos;
+  if (colon == 0 || colon == std::string::npos) {
+    return refuse(path, ": expected one line of NAME:PASSWORD");
+  }
+  access->user = lines.front().substr(0, colon);
+  access->password = lines.front().substr(colon + 1);
   return absl::OkStatus();
 }
 

@@ -1,15 +1,49 @@
 #include "server/shell/rpc/socket.h"
 
+#include <arpa/inet.h>
+#include <netinet/in.h>
 #include <openssl/err.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <climits>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+
 namespace lockstep::server::rpc {
+
+std::string PeerOf(int connection, std::uint64_t id) {
+  sockaddr_storage address{};
+  socklen_t length = sizeof(address);
+  if (getpeername(connection, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
+    return "unknown";
+  }
+  if (address.ss_family == AF_UNIX) {
+    return absl::StrCat("unix:", id);
+  }
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  if (address.ss_family == AF_INET6) {
+    const auto& v6 = reinterpret_cast<const sockaddr_in6&>(address);
+    if (IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr)) {
+      inet_ntop(AF_INET, &v6.sin6_addr.s6_addr[12], text.data(), text.size());
+      return absl::StrCat("ipv4:", text.data(), ":", ntohs(v6.sin6_port));
+    }
+    inet_ntop(AF_INET6, &v6.sin6_addr, text.data(), text.size());
+    return absl::StrCat("ipv6:%5B", text.data(), "%5D:", ntohs(v6.sin6_port));
+  }
+  const auto& v4 = reinterpret_cast<const sockaddr_in&>(address);
+  inet_ntop(AF_INET, &v4.sin_addr, text.data(), text.size());
+  return absl::StrCat("ipv4:", text.data(), ":", ntohs(v4.sin_port));
+}
+
+bool IsLocalPeer(std::string_view peer) {
+  return peer.starts_with("ipv4:127.") || peer.starts_with("ipv6:%5B::1%5D") ||
+         peer.starts_with("unix:");
+}
 
 Socket::Socket(int descriptor, Tls tls) : descriptor_(descriptor), tls_(std::move(tls)) {}
 

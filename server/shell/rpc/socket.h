@@ -7,11 +7,17 @@
 #include <sys/types.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
 
 namespace lockstep::server::rpc {
+
+// Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
+std::string PeerOf(int connection, std::uint64_t id);
+// Whether such an address is on loopback, or of a Unix socket.
+bool IsLocalPeer(std::string_view peer);
 
 // Never blocks. Belongs to one thread.
 class Socket {

@@ -19,6 +19,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "core/base/parsing.h"
 #include "server/shell/os/read_file.h"
 #include "storage/status.h"
 
@@ -30,6 +31,15 @@ using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
 absl::Status PemError(const std::string& path, const std::string& cause) {
   ERR_clear_error();
   return absl::InvalidArgumentError(absl::StrCat(path, ": ", cause));
+}
+
+absl::StatusOr<std::string> ReadPemFile(const std::string& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
+  absl::StatusOr<std::string> text = DecodeText(bytes, path);
+  if (!text.ok() && bytes.starts_with('\x30')) {  // an ASN.1 sequence
+    return PemError(path, "the file is DER or PKCS #12: convert it to PEM");
+  }
+  return text;
 }
 
 // Strips empty lines and indentation, which OpenSSL does not accept.
@@ -48,15 +58,11 @@ std::string ExplainMissingBlock(const std::string& bytes, const std::string& kin
   if (bytes.empty()) {
     return "the file is empty";
   }
-  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
-    return "the file is UTF-16: save it as ASCII";
-  }
   if (bytes.starts_with("LS0tLS1")) {
     return "the file is PEM in base64: decode it with 'base64 -d'";
   }
   if (!has("-----BEGIN ")) {
-    return bytes.front() == '\x30' ? "the file is DER or PKCS #12: convert it to PEM"
-                                   : "the file is not PEM";
+    return "the file is not PEM";
   }
   const bool wants_key = kind == "private key";
   if (wants_key && has("ENCRYPTED")) {
@@ -131,7 +137,7 @@ bool SetRandomSerial(X509* certificate) {
 }  // namespace
 
 absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::string& path) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadPemFile(path));
   const Bio bio = OpenPem(bytes);
   std::vector<SharedCertificate> certificates;
   while (X509* const next = PEM_read_bio_X509_AUX(bio.get(), nullptr, &NoPassphrase, nullptr)) {
@@ -148,7 +154,7 @@ absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::strin
 }
 
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadPemFile(path));
   EVP_PKEY* const key =
       PEM_read_bio_PrivateKey(OpenPem(bytes).get(), nullptr, &NoPassphrase, nullptr);
   if (key == nullptr) {
@@ -158,7 +164,7 @@ absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path
 }
 
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPublicKey(const std::string& path) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadPemFile(path));
   EVP_PKEY* key = nullptr;
   if (absl::StrContains(bytes, "PUBLIC KEY-----")) {
     key = PEM_read_bio_PUBKEY(OpenPem(bytes).get(), nullptr, &NoPassphrase, nullptr);
@@ -180,7 +186,8 @@ absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path
   if (X509_CRL* const list = d2i_X509_CRL(nullptr, &der, static_cast<long>(bytes.size()))) {
     lists.emplace_back(list, &X509_CRL_free);
   } else {
-    const Bio bio = OpenPem(bytes);
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, DecodeText(bytes, path));
+    const Bio bio = OpenPem(text);
     while (X509_CRL* const next =
                PEM_read_bio_X509_CRL(bio.get(), nullptr, &NoPassphrase, nullptr)) {
       lists.emplace_back(next, &X509_CRL_free);

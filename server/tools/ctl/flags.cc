@@ -97,7 +97,7 @@ absl::StatusOr<std::string> ReadPassword(const std::string& prompt, bool confirm
     if (!line) {
       return absl::InvalidArgumentError("no password on standard input: give it as the first line");
     }
-    return *line;
+    return DecodeText(*line, "standard input");
   }
   const auto read_hidden = [](const std::string& text) {
     const char* const typed =
@@ -108,7 +108,7 @@ absl::StatusOr<std::string> ReadPassword(const std::string& prompt, bool confirm
   if (confirms && read_hidden("Repeat the password: ") != password) {
     return absl::InvalidArgumentError("the passwords differ");
   }
-  return password;
+  return DecodeText(password, "the terminal");
 }
 
 WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t words_min) {

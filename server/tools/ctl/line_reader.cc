@@ -5,7 +5,6 @@
 
 #include <cerrno>
 #include <cstring>
-#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -14,9 +13,6 @@
 
 namespace lockstep::server::ctl {
 namespace {
-
-constexpr std::string_view kLittleEndian = "\xFF\xFE";
-constexpr std::string_view kBigEndian = "\xFE\xFF";
 
 absl::Status ReadError(const std::string& name, const std::string& reason) {
   return absl::InvalidArgumentError(absl::StrCat(name, ": ", reason));
@@ -30,15 +26,6 @@ absl::StatusOr<LineReader> LineReader::Open(const std::string& path) {
                     is_input ? "standard input" : path);
   if (reader.file_ < 0) {
     return ReadError(path, std::strerror(errno));
-  }
-  // Read enough to detect a byte-order mark.
-  for (bool more = true; more && reader.buffer_.size() < kLittleEndian.size();) {
-    LOCKSTEP_ASSIGN_OR_RETURN(more, reader.Fill());
-  }
-  const std::string_view first = std::string_view(reader.buffer_).substr(0, kLittleEndian.size());
-  if (first == kLittleEndian || first == kBigEndian) {
-    reader.bom_ = first;
-    reader.offset_ = first.size();
   }
   return reader;
 }
@@ -54,7 +41,6 @@ LineReader::LineReader(LineReader&& other) noexcept
       name_(std::move(other.name_)),
       buffer_(std::move(other.buffer_)),
       offset_(other.offset_),
-      bom_(std::move(other.bom_)),
       number_(other.number_) {}
 
 absl::StatusOr<bool> LineReader::Fill() {
@@ -73,26 +59,13 @@ absl::StatusOr<bool> LineReader::Fill() {
   return count > 0;
 }
 
-std::size_t LineReader::FindNewline(std::size_t begin) const {
-  if (bom_.empty()) {
-    return buffer_.find('\n', begin);
-  }
-  const std::size_t low = bom_ == kLittleEndian ? 0 : 1;  // the offset of a code unit's low byte
-  for (std::size_t i = begin; i + 1 < buffer_.size(); i += 2) {
-    if (buffer_[i + low] == '\n' && buffer_[i + 1 - low] == '\0') {
-      return i;
-    }
-  }
-  return std::string::npos;
-}
-
 absl::StatusOr<std::optional<std::string>> LineReader::Next() {
   std::size_t seen = 0;  // bytes of this line that were already searched
   while (true) {
-    const std::size_t end = FindNewline(offset_ + seen);
+    const std::size_t end = buffer_.find('\n', offset_ + seen);
     const bool found = end != std::string::npos;
     if (!found) {
-      seen = (buffer_.size() - offset_) & ~std::size_t{1};
+      seen = buffer_.size() - offset_;
       if (seen > kLineMax) {
         return ReadError(name_, absl::StrCat("line ", number_ + 1, " is too long"));
       }
@@ -105,17 +78,11 @@ absl::StatusOr<std::optional<std::string>> LineReader::Next() {
       }
     }
     std::string line = buffer_.substr(offset_, found ? end - offset_ : std::string::npos);
-    offset_ = found ? end + (bom_.empty() ? 1 : 2) : buffer_.size();
-    ++number_;
-    // Only the first line can have a UTF-8 byte-order mark, which DecodeText() removes.
-    if (!bom_.empty() || number_ == 1) {
-      line = DecodeText(bom_ + line);
-    }
-    // DecodeText() may have turned the CR of a CR LF into a newline.
-    if (!line.empty() && (line.back() == '\r' || line.back() == '\n')) {
+    offset_ = found ? end + 1 : buffer_.size();
+    if (line.ends_with('\r')) {
       line.pop_back();
     }
-    return line;
+    return DecodeText(line, name_, ++number_);
   }
 }
 

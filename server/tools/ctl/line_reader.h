@@ -1,4 +1,4 @@
-// Reads a text file of any size line by line: UTF-8, or UTF-16 with a byte-order mark.
+// Reads a text file of any size line by line.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_LINE_READER_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_LINE_READER_H_
@@ -22,8 +22,8 @@ class LineReader {
   LineReader(LineReader&& other) noexcept;
   LineReader& operator=(LineReader&&) = delete;
 
-  // Returns the next line as UTF-8, without its LF or CR LF and without a byte-order mark; nullopt at the end of the
-  // file. Returns InvalidArgument if reading fails or the line is too long.
+  // Returns the next line without its LF or CR LF; nullopt at the end of the file. Returns InvalidArgument if reading
+  // fails, or the line is too long or is not text.
   absl::StatusOr<std::optional<std::string>> Next();
   // Returns the number of the last line read, starting at 1.
   std::uint64_t number() const { return number_; }
@@ -33,14 +33,11 @@ class LineReader {
 
   // Appends the file's next chunk to buffer_. Returns false at the end of the file.
   absl::StatusOr<bool> Fill();
-  // Returns the offset of the first newline in buffer_ at or after `begin`, or npos.
-  std::size_t FindNewline(std::size_t begin) const;
 
   int file_;
   std::string name_;
   std::string buffer_;
   std::size_t offset_ = 0;  // the start of the next line in buffer_
-  std::string bom_;         // the UTF-16 byte-order mark; empty for UTF-8
   std::uint64_t number_ = 0;
 };
 

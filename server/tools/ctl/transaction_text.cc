@@ -39,7 +39,7 @@ class Scanner {
       } else if (c == ' ' || c == '\t' || c == '\r') {
         ++at_;
       } else if (c == '#') {
-        at_ = std::min(text_.find('\n', at_), text_.size());
+        at_ = std::min(text_.find_first_of("\r\n", at_), text_.size());
       } else if (c == '"') {
         if (const absl::Status status = ScanQuoted(); !status.ok()) {
           return status;

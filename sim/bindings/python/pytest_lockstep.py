@@ -10,7 +10,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from typing import Any, Generator, Iterator, Sequence
+import weakref
+from typing import Any, Generator, Iterator, Sequence, cast
 
 import pytest
 
@@ -66,7 +67,7 @@ class _Run:
         return os.pread(file, os.fstat(file).st_size, 0).decode(errors='replace').rstrip()
 
 
-_RUN = pytest.StashKey[_Run]()
+_RUNS: weakref.WeakKeyDictionary[pytest.Item, _Run] = weakref.WeakKeyDictionary()  # pytest 6 has no stash
 
 
 def _find_simulator() -> str:
@@ -108,6 +109,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     marker = metafunc.definition.get_closest_marker('lockstep')
+    if marker and isinstance(marker.kwargs.get('seeds'), Iterator):  # the tests of a class share their marker
+        cast('dict[str, Any]', marker.kwargs)['seeds'] = list(marker.kwargs['seeds'])
     if marker and marker.kwargs.get('seeds') and 'lockstep' in metafunc.fixturenames:
         override = metafunc.config.getoption('lockstep_seeds')
         seeds = list(_parse_seeds(override) if override else marker.kwargs['seeds'])
@@ -124,7 +127,7 @@ def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     elif marker and marker.kwargs.get('seeds'):  # request.getfixturevalue() comes too late for parameters
         pytest.fail('a test with seeds must have the fixture lockstep as an argument', pytrace=False)
     command = [_find_simulator(), 'serve', *flags, '--', *_COMMAND]
-    run = request.node.stash[_RUN] = _Run()
+    run = _RUNS[request.node] = _Run()
     # In its own session, the cluster survives Ctrl-C until the fixtures that use it have cleaned up.
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=run.stderr, text=True,
                           start_new_session=True) as process:
@@ -140,7 +143,7 @@ def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     outcome = yield
-    run = item.stash.get(_RUN, None)
+    run = _RUNS.get(item)
     if run and not run.stderr.closed:
         report = outcome.get_result()
         run.failed |= report.failed

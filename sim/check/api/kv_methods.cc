@@ -50,8 +50,9 @@ void RangeStream(ApiStep& step, const pb::RangeRequest& request,
   pb::TxnRequest txn;
   *txn.add_success()->mutable_request_range() = request;
   RequireWellFormed(step, txn);
-  step.Require(request.sort_order() != pb::RangeRequest::DESCEND &&
-                   request.sort_target() == pb::RangeRequest::KEY,
+  step.Require(request.sort_order() == pb::RangeRequest::NONE ||
+                   (request.sort_order() == pb::RangeRequest::ASCEND &&
+                    request.sort_target() == pb::RangeRequest::KEY),
                ApiError::kSortedStream);
   step.Require((request.min_mod_revision() | request.max_mod_revision() |
                 request.min_create_revision() | request.max_create_revision()) == 0,

@@ -84,47 +84,21 @@ TEST(ParseSwitchTest, AcceptsOnlyBooleanWords) {
 constexpr char kUtf8[] = "a\xC3\xA4\xE2\x82\xAC\xF0\x9F\x98\x80\n";
 
 TEST(DecodeTextTest, ReturnsUtf8WithoutAByteOrderMark) {
-  EXPECT_EQ(DecodeText(kUtf8), kUtf8);
-  EXPECT_EQ(DecodeText(std::string("\xEF\xBB\xBF") + kUtf8), kUtf8);
-  EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
-                                   "a\0\xE4\0\xAC\x20\x3D\xD8\x00\xDE\n\0",
-                                   14)),
-            kUtf8);
-  EXPECT_EQ(DecodeText(std::string("\xFE\xFF"
-                                   "\0a\0\xE4\x20\xAC\xD8\x3D\xDE\x00\0\n",
-                                   14)),
-            kUtf8);
-  EXPECT_EQ(DecodeText(""), "");
-  EXPECT_EQ(DecodeText("\xFF"), "\xFF") << "not a byte order mark";
+  EXPECT_EQ(DecodeText(kUtf8, "f").value(), kUtf8);
+  EXPECT_EQ(DecodeText(std::string("\xEF\xBB\xBF") + kUtf8, "f").value(), kUtf8);
+  EXPECT_EQ(DecodeText("", "f").value(), "");
+  EXPECT_EQ(DecodeText("a\rb\r", "f").value(), "a\rb\r");
 }
 
-TEST(DecodeTextTest, LinesMayEndWithCrAlone) {
-  EXPECT_EQ(DecodeText("# a remark\rthen get k\r"), "# a remark\nthen get k\n");
-  EXPECT_EQ(DecodeText("a\r\nb\rc\n"), "a\r\nb\rc\n") << "text with LF is unchanged";
-}
-
-TEST(DecodeTextTest, ReplacesInvalidUtf16) {
-  constexpr char kReplacement[] = "\xEF\xBF\xBD";
-  EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
-                                   "\x3D\xD8",
-                                   4)),
-            kReplacement)
-      << "a lone high surrogate";
-  EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
-                                   "\x3D\xD8"
-                                   "a\0",
-                                   6)),
-            std::string(kReplacement) + "a");
-  EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
-                                   "\x00\xDE",
-                                   4)),
-            kReplacement)
-      << "a lone low surrogate";
-  EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
-                                   "a",
-                                   3)),
-            kReplacement)
-      << "a truncated code unit";
+TEST(DecodeTextTest, NamesTheFileAndLineOfAnotherEncoding) {
+  const auto error = [](const std::string& bytes) {
+    return std::string(DecodeText(bytes, "f", 10).status().message());
+  };
+  const std::string advice = ": the text is not UTF-8: save it as UTF-8";
+  EXPECT_EQ(error({'\xFF', '\xFE', 'a', '\0'}), "f:10" + advice) << "UTF-16";
+  EXPECT_EQ(error({'a', '\0', '\n', '\0'}), "f:10" + advice) << "UTF-16 without a byte-order mark";
+  EXPECT_EQ(error("a\n\n\xE4\n"), "f:12" + advice) << "Latin-1";
+  EXPECT_EQ(error("\xE2\x82"), "f:10" + advice) << "truncated";
 }
 
 }  // namespace

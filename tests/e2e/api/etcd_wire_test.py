@@ -166,7 +166,7 @@ def test_status_codes_and_headers_match_etcd(member):
 
 
 def test_cors_preflight_and_large_headers_are_accepted(member):
-    member.start()
+    member.start('--cors=*')
     for path in ('/', '/health', '/v3/kv/range'):
         status, _, headers = member.request('OPTIONS', path)
         assert (status, headers['Access-Control-Allow-Origin']) == (200, '*'), path

@@ -1,6 +1,7 @@
 """A standby of a Lockstep cluster: it loses no acknowledged write, and the two never accept writes together."""
 
 import json
+import os
 import shutil
 import signal
 import tarfile
@@ -335,13 +336,17 @@ def test_tls_and_users(new_cluster):
     source.retry('kv/put', {'key': b64('alice/a')})
     root = log_in(enable_auth(source), 'root')
     files.write('user', b'root:wrong-password\n')
+    os.chmod(files.path('user'), 0o600)
     standby.start('--log-level=debug', f'--standby-user-file={files.path("user")}',
                   f'--standby-trusted-ca-file={files.path("ca.pem")}',
                   f'--standby-cert-file={files.path("client.pem")}', f'--standby-key-file={files.path("client.key")}')
     standby.cluster.leader()
     assert 'https://' in follow(standby, f'http://{source.client}', code=4).stderr
+    os.chmod(files.path('user'), 0o644)
+    assert 'all users can read' in follow(standby, source.client_url, code=4).stderr
+    os.chmod(files.path('user'), 0o640)
     assert 'authentication failed' in follow(standby, source.client_url, code=4).stderr
-    files.write('user', f'\ufeffroot:{password("root")}\r\n'.encode())  # as an editor on Windows saves it
+    files.write('user', f'\ufeffroot:{password("root")}\r\n  \r\n'.encode())  # as an editor on Windows saves it
     follow(standby, source.client_url, user_flag('root'))
     standby.ctl('get', 'alice/a', '--consistency=serializable', code=4)
     standby.ctl(user_flag('alice'), 'standby', 'switchover', code=4)
@@ -366,7 +371,8 @@ def test_tls_and_users(new_cluster):
 def test_password_goes_only_to_a_trusted_address(source, new_cluster):
     enable_auth(source)
     standby = new_cluster()[1]
-    user_file = standby.directory / 'user'
+    user_file = standby.directory / '..data/user'  # as Kubernetes mounts a Secret, with mode 0644
+    user_file.parent.mkdir()
     user_file.write_text(f'root:{password("root")}\n')
     standby.start(f'--standby-user-file={user_file}', f'--standby-trusted-address={source.client}').cluster.leader()
     assert 'standby-trusted-address' in follow(standby, Link(source).url, code=4).stderr

@@ -285,8 +285,8 @@ def test_export_can_be_imported(ctl):
     assert len(lines.splitlines()) == 3
     ctl('delete', '--prefix', 'x/')
     windows_text = '\ufeff' + lines.replace('\n', '\r\n')
-    assert ctl('import', '-', stdin=windows_text.encode('utf-16')) == 'imported 3 keys\n'
-    assert ctl('import', '-', stdin=windows_text) == 'imported 0 keys; 3 already existed\n'
+    assert ctl('import', '-', stdin=windows_text) == 'imported 3 keys\n'
+    assert ctl('import', '-', stdin=lines) == 'imported 0 keys; 3 already existed\n'
     before, after = ([(kv.get('value'), kv.get('value_base64')) for kv in map(json.loads, text.splitlines())]
                      for text in (lines, ctl('export', 'x/')))
     assert after == before

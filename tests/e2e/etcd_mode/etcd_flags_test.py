@@ -108,6 +108,7 @@ FLAG_EFFECTS = [
     ('--grpc-keepalive-interval=0 --grpc-keepalive-timeout=1s', drops_silent_client, False),
     ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}').status, 404),
     ('--cors=https://a.test,https://b.test', allowed_origin('https://b.test'), 'https://b.test'),
+    ('--enable-distributed-tracing', lambda member: 'tracing has no effect' in member.log(), True),
     ('--cors=https://a.test', allowed_origin('https://b.test'), None),
     ('--host-whitelist=a.test,::1', status_for_host('a.test'), 200),
     ('--host-whitelist=a.test,::1', status_for_host('[::1]:2379'), 200),

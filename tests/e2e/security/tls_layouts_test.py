@@ -216,14 +216,14 @@ def test_error_names_the_unusable_file_and_the_cause(member, files):
                           ('empty', b''), ('cut', pem[:200]), ('spaced', b'  ' + pem.replace(b'\n', b'\r\n\n  '))):
         files.write(name, content)
     for flag, name, cause in (('key', 'missing', 'No such file'), ('cert', 'der', 'DER'),
-                              ('cert', 'base64', 'base64 -d'), ('cert', 'utf16', 'UTF-16'),
+                              ('cert', 'base64', 'base64 -d'), ('cert', 'utf16', 'save it as UTF-8'),
                               ('cert', 'empty', 'empty'), ('cert', 'cut', 'truncated'),
                               ('cert', 'server.key', 'swapped'), ('key', 'server.pem', 'swapped'),
                               ('key', 'locked', 'passphrase'), ('key', 'ca.key', 'does not match'),
                               ('cert', 'reversed.pem', 'must come first'), ('trusted-ca', 'der', 'DER'),
                               ('client-crl', 'ca.pem', 'revocation list')):
         error = member.run(*SERVER, '--trusted-ca-file=ca.pem', f'--{flag}-file={name}', '--check-config', code=2)
-        assert f'{name}: ' in error.stderr and cause in error.stderr
+        assert f'{name}:' in error.stderr and cause in error.stderr
     valid = member.run(*SERVER, '--cert-file=spaced', '--check-config')
     assert valid.stdout + valid.stderr == 'The configuration is valid.\n'
     assert not member.data_dir.exists()

@@ -56,6 +56,32 @@ def passed(output):
     return re.findall(r'::(\S+) PASSED', output)
 
 
+def test_tests_of_a_class_share_a_generator_of_seeds(suite):
+    output = suite('''
+        @pytest.mark.lockstep(seeds=(seed for seed in (1, 2)))
+        class TestBoth:
+            def test_a(self, lockstep): pass
+            def test_b(self, lockstep): pass
+    ''', '--collect-only')
+    assert len(re.findall(r'test_[ab]\[seed[12]\]', output)) == 4
+
+
+def test_plugin_needs_no_stash_which_pytest_6_lacks(options):
+    run(sys.executable, '-c', 'import pytest; del pytest.StashKey; import pytest_lockstep', **options)
+
+
+def test_pages_of_other_origins_are_refused(suite):
+    assert passed(suite('''
+        def test_it(lockstep):
+            for address, path in (lockstep.endpoints[0], '/v3/kv/put'), (lockstep._control, '/heal'):
+                connection = http.client.HTTPConnection(address, timeout=60)
+                connection.request('POST', path, '{"key": "YQ=="}', {'Origin': 'http://other.test'})
+                assert connection.getresponse().status == 403
+                connection.close()
+            assert not exists(lockstep)
+    '''))
+
+
 def test_each_test_has_a_new_healthy_cluster(suite):
     assert len(passed(suite('''
         @pytest.mark.parametrize('again', range(2))

@@ -132,6 +132,13 @@ def test_job(): assert os.system({PRELUDE + "job"!r}) == 0
     assert '<&' in cases['test_suite.py::test_config'] and 'key=job/*' in cases['test_suite.py::test_job']
 
 
+def test_junit_of_a_command_that_fails_without_faults(sim, tmp_path):
+    (tmp_path / 'junit.xml').write_text('of an earlier hunt')
+    error = sim('hunt', '--seeds', 1, '--junit', 'junit.xml', '--', 'false', code=2).stderr
+    suite = ElementTree.parse(tmp_path / 'junit.xml').getroot()
+    assert (suite.get('tests'), suite.get('errors')) == ('1', '1') and suite[0][0].attrib['message'] in error
+
+
 def test_junit_of_a_clean_hunt(hunt, tmp_path):
     hunt('job; true', '--faults lose-request --seeds 1 --junit junit.xml')
     suite = ElementTree.parse(tmp_path / 'junit.xml').getroot()

@@ -91,6 +91,9 @@ TEST(MemoryLimitTest, IsTheLowestOfTheCgroupAndItsAncestors) {
   write("proc/self/cgroup", "5:cpu:/x\n4:memory:/docker/1\n");
   write("sys/fs/cgroup/memory/memory.limit_in_bytes", "7000\n");
   EXPECT_EQ(MemoryLimit(root.path()), 7000U);
+  write("sys/fs/cgroup/memory/memory.stat",
+        "cache 1\nhierarchical_memory_limit 6000\ntotal_rss 2\n");
+  EXPECT_EQ(MemoryLimit(root.path()), 6000U) << "an ancestor that is not visible";
 }
 
 }  // namespace

@@ -430,11 +430,11 @@ TEST_F(ConfigFileTest, OrdinarySpellingsMeanTheSame) {
   for (const char c : windows) {
     wide += {c, '\0'};
   }
-  for (const std::string& saved :
-       {text, windows, "\xEF\xBB\xBF" + windows, "\xFF\xFE" + wide, text + "  \t \n\n"}) {
+  for (const std::string& saved : {text, windows, "\xEF\xBB\xBF" + windows, text + "  \t \n\n"}) {
     Write(saved);
     EXPECT_EQ(given(), plain) << saved;
   }
+  EXPECT_EQ(ErrorOfFile("\xFF\xFE" + wide), path_ + ":1: the text is not UTF-8: save it as UTF-8");
 }
 
 TEST_F(ConfigFileTest, TextThatIsNotTomlIsNamedWithItsLine) {

@@ -196,9 +196,10 @@ TEST(CtlDataTest, EachBadLineIsExplained) {
     return std::string(ReadKeyLine(line).status().message());
   };
   EXPECT_EQ(error(R"({"key":"a","value":"b","more":[1]})"), "");
-  EXPECT_EQ(error("nonsense"), "invalid JSON");
-  EXPECT_EQ(error(std::string(1'000'000, '[')), "invalid JSON");
-  EXPECT_EQ(error("[]"), "expected an object");
+  const std::string no_object = "expected one JSON object on each line, as 'export' writes them";
+  EXPECT_EQ(error("nonsense"), no_object);
+  EXPECT_EQ(error(std::string(1'000'000, '[')), no_object);
+  EXPECT_EQ(error("[]"), no_object);
   EXPECT_EQ(error(R"({"key":"a"})"), R"(expected either "value" or "value_base64")");
   EXPECT_EQ(error(R"({"key":"a","key_base64":"YQ==","value":""})"),
             R"(expected either "key" or "key_base64")");
@@ -222,20 +223,12 @@ TEST(CtlDataTest, LineReaderHandlesEncodingsAndLineEndings) {
     }
     return all;
   };
-  const auto wide = [](const std::string& text, bool little) {
-    std::string bytes = little ? "\xFF\xFE" : "\xFE\xFF";
-    for (const char c : text) {
-      bytes += little ? std::string{c, '\0'} : std::string{'\0', c};
-    }
-    return bytes;
-  };
   const std::string large(200'000, 'x');
   const std::string text = "a\r\n\r\n" + large + "\nb";
   const Arguments expected = {"a", "", large, "b"};
   EXPECT_EQ(lines(text), expected);
   EXPECT_EQ(lines("\xEF\xBB\xBF" + text), expected);
-  EXPECT_EQ(lines(wide(text, true)), expected);
-  EXPECT_EQ(lines(wide(text, false)), expected);
+  EXPECT_EQ(lines("a\n\xE4\nb\n"), Arguments{"a"}) << "stops at Latin-1";
   EXPECT_EQ(lines("a\n"), Arguments{"a"});
   EXPECT_EQ(lines(""), Arguments{});
   const absl::StatusOr<LineReader> absent = LineReader::Open(directory / "none");

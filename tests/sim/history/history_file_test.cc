@@ -112,7 +112,7 @@ TEST(HistoryFileTest, OrdinarySpellingsMeanTheSame) {
     EXPECT_EQ(Written(*read), Written(*plain));
   }
   EXPECT_EQ(ErrorOf(std::string("\xFF\xFE{\0", 4)),
-            "h.jsonl:1: the file is UTF-16: save it as UTF-8");
+            "h.jsonl:1: the text is not UTF-8: save it as UTF-8");
 }
 
 TEST(HistoryFileTest, WhatIsWrongIsSaidWithFileAndLine) {
@@ -125,7 +125,7 @@ TEST(HistoryFileTest, WhatIsWrongIsSaidWithFileAndLine) {
   const Case cases[] = {
       {"", "h.jsonl:1: the file is empty"},
       {"{", "h.jsonl:1: not JSON"},
-      {"\xff\xfe", "h.jsonl:1: the file is UTF-16: save it as UTF-8"},
+      {"\xff\xfe", "h.jsonl:1: the text is not UTF-8: save it as UTF-8"},
       {"[]", "h.jsonl:1: not a JSON object"},
       {"{}", "h.jsonl:1: field \"format\" is missing"},
       {R"({"format":7})", "h.jsonl:1: field \"format\" is not a string"},

@@ -83,7 +83,8 @@ absl::Status CheckNoSecurityLost(const Values& replaced, const Values& file) {
   for (const Flag& flag : AllFlags()) {
     const std::string lost = replaced.Get(flag.name);
     const std::string used = file.Get(flag.name);
-    if ((flag.is_security() && IsActive(replaced, flag.name) && lost != used) ||
+    // "*" restricts nothing.
+    if ((flag.is_security() && IsActive(replaced, flag.name) && lost != used && lost != "*") ||
         (ListensWithTls(flag.name, lost) && !ListensWithTls(flag.name, used))) {
       return FlagError(
           flag.name,
@@ -552,8 +553,10 @@ class Translation {
       status.Update(SetClamped("max-request-bytes", setting, kRequestBytesMaxMax));
     }
     LOCKSTEP_RETURN_IF_ERROR(status);
-    if (IsActive(values_, "enable-v2")) {
-      etcd().notes.emplace_back("--enable-v2 has no effect: only the v3 API is served");
+    for (const char* const flag : {"enable-v2", "enable-distributed-tracing"}) {
+      if (IsActive(values_, flag)) {
+        etcd().notes.push_back(absl::StrCat("--", flag, " has no effect: ", FindFlag(flag)->help));
+      }
     }
     std::int64_t quota = 0;
     if (!absl::SimpleAtoi(values_.Get("quota-backend-bytes"), &quota)) {

@@ -353,8 +353,8 @@ class Reader {
 }  // namespace
 
 absl::StatusOr<Values> ReadConfigFile(const std::string& path) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
-  return Reader(path).Read(DecodeText(text));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(path));
+  return Reader(path).Read(text);
 }
 
 }  // namespace lockstep::server::etcd

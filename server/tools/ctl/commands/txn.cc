@@ -6,7 +6,6 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "core/base/parsing.h"
 #include "server/shell/os/read_file.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
@@ -51,9 +50,8 @@ class TxnCommand final : public Command {
       return Invalid("txn: expected either TEXT or --file");
     }
     if (!file_.empty() || text_ == "-") {
-      LOCKSTEP_ASSIGN_OR_RETURN(
-          text_, Annotate("txn", file_.empty() ? ReadStandardInput() : ReadFile(file_)));
-      text_ = DecodeText(text_);
+      LOCKSTEP_ASSIGN_OR_RETURN(text_, Annotate("txn", file_.empty() ? ReadTextFromStandardInput()
+                                                                     : ReadTextFile(file_)));
     }
     LOCKSTEP_ASSIGN_OR_RETURN(transaction_, Annotate("txn", ParseTransaction(text_)));
     return absl::OkStatus();

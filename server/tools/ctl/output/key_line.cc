@@ -46,8 +46,8 @@ std::string WriteKeyLine(const mvccpb::KeyValue& found, std::int64_t time_to_liv
 absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
   const Object object = Object::parse(line, nullptr, /*allow_exceptions=*/false);
   if (!object.is_object()) {
-    return absl::InvalidArgumentError(object.is_discarded() ? "invalid JSON"
-                                                            : "expected an object");
+    return absl::InvalidArgumentError(
+        "expected one JSON object on each line, as 'export' writes them");
   }
   KeyLine read;
   LOCKSTEP_ASSIGN_OR_RETURN(read.key, ReadBytes(object, "key"));
