@@ -51,6 +51,7 @@ rpc_src = files(
   'rpc/san_verifier.cc',
   'rpc/socket.cc',
   'rpc/tls.cc',
+  'rpc/tls_probe.cc',
   'rpc/upload_queue.cc',
   'rpc/x509.cc',
 )
@@ -106,6 +107,7 @@ server_src = files(
   'rpc/node_transport.cc',
   'rpc/pooled_transport.cc',
   'rpc/remote_access.cc',
+  'rpc/system_tls_inspector.cc',
 )
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
   dependency('tomlplusplus'), dependency('yaml-0.1')]

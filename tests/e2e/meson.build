@@ -14,12 +14,14 @@ python_tests = {
     'health', 'inspect', 'next steps', 'programs', 'text'],
   'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files'],
-  'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'diagnostics', 'floods', 'jwt',
+  'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'copy protection',
+    'diagnostics', 'floods', 'jwt',
     'origins', 'private files', 'tls', 'tls layouts', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
     'serve pytest', 'serve report', 'serve search', 'serve stand in'],
 }
-under_asan = ['access', 'auth routes', 'client threads', 'diagnostics', 'etcd snapshots', 'formats', 'http clients',
+under_asan = ['access', 'auth routes', 'copy protection',
+    'client threads', 'diagnostics', 'etcd snapshots', 'formats', 'http clients',
   'inspect', 'json clients', 'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 python_test_options = {

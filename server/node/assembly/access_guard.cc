@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -17,6 +18,22 @@ namespace {
 constexpr char kClaimed[] =
     "this node belongs to a second cluster at the address of another cluster's member, and does "
     "not serve clients: run 'lockstepctl doctor'";
+
+constexpr char kKeysWithheld[] =
+    "this member serves no keys, because its client port is less protected than the cluster that "
+    "they come from: see 'lockstepctl status'";
+
+bool IsServedWithoutKeys(std::string_view path) {
+  return path.starts_with("/grpc.health.") || path == "/lockstep.v1.Cluster/Status" ||
+         path == "/lockstep.v1.Cluster/Members" || path == "/lockstep.v1.Standby/Status" ||
+         path == "/etcdserverpb.Maintenance/Status" || path == "/etcdserverpb.Cluster/MemberList" ||
+         path == "/etcdserverpb.Auth/Authenticate";
+}
+
+rpc::Status KeysWithheld(Api api) {
+  return api == Api::kNative ? ToStatus(net::NativeError(Reason::kMemberUnavailable, kKeysWithheld))
+                             : ToStatus(absl::UnavailableError(kKeysWithheld));
+}
 
 absl::Status DiskStalled() { return etcd::Error(Reason::kMemberUnavailable, kDiskStalled); }
 
@@ -146,6 +163,32 @@ void AccessGuard::EndStreams() {
   streams_.ForEach([](GuardedStream& stream) { stream.Refuse(absl::UnavailableError(kClaimed)); });
 }
 
+void AccessGuard::OnKeysWithheld() {
+  streams_.ForEach(
+      [](GuardedStream& stream) { stream.Refuse(absl::UnavailableError(kKeysWithheld)); });
+}
+
+void AccessGuard::GuardKeys(Api api, rpc::Method& method) {
+  if (method.open == nullptr) {
+    method.serve = [this, api, serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+      if (node_.dispatcher->withholds_keys()) {
+        rpc::Refuse(std::move(call), KeysWithheld(api));
+      } else {
+        serve(std::move(call));
+      }
+    };
+    return;
+  }
+  method.open = [this, api, open = std::move(method.open)](
+                    rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+    if (node_.dispatcher->withholds_keys()) {
+      client->Finish(KeysWithheld(api));
+      return nullptr;
+    }
+    return open(client);
+  };
+}
+
 void AccessGuard::OnLeaderLost() {
   streams_.ForEach([this](GuardedStream& stream) {
     if (stream.requires_leader && node_.HasLostLeader()) {
@@ -248,6 +291,9 @@ void AccessGuard::GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bo
       }
     } else {
       GuardStream(ApiOf(path), checks_leader, method);
+    }
+    if (!IsServedWithoutKeys(path)) {
+      GuardKeys(ApiOf(path), method);
     }
   }
 }

@@ -1,7 +1,8 @@
 // Wraps all methods of a port, and resolves each call's credentials. The replica checks them with every request. For a
 // method that submits no request, the guard has the replica authorize the call first.
 //
-// While another cluster claims the node's address, only diagnostics are served.
+// While another cluster claims the node's address, only diagnostics are served. While the client port is less protected
+// than the source of the data, only methods that reveal and change no keys are.
 //
 // The guard also sends etcd's clients to another member: those that require a leader (Go's WithRequireLeader()) while
 // this member has none, and those whose streams need new entries while its disk is stalled.
@@ -33,6 +34,8 @@ class AccessGuard {
   void GuardPeerPort(rpc::Methods* methods);
   // Ends the loop's streams, for a node whose address has been claimed.
   void EndStreams();
+  // Ends the loop's streams, for a member that has begun to withhold keys.
+  void OnKeysWithheld();
   // Ends the streams that require a leader. Called after a long time without one.
   void OnLeaderLost();
   // While stalled, streams with rpc::kNeedsEntries are ended and refused.
@@ -47,6 +50,8 @@ class AccessGuard {
                  std::function<void(const ReplyResult&)> next);
   // Returns a refusal if this member cannot serve a method with `flags` now.
   std::optional<rpc::Status> CheckAvailable(Api api, int flags, bool lacks_leader) const;
+  // Makes the method refuse all calls while this member withholds keys.
+  void GuardKeys(Api api, rpc::Method& method);
   void GuardUnary(Api api, bool checks_leader, rpc::Method& method);
   void GuardStream(Api api, bool checks_leader, rpc::Method& method);
 

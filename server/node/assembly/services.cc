@@ -56,7 +56,13 @@ void Services::StartTasks(EventLog* log, OnHealthCheck on_health_check) {
               [this](bool stalled) {
                 RunOnEachLoop([stalled](LoopServices& loop) { loop.guard_.SetStalled(stalled); });
               },
-          .checked = std::move(on_health_check)});
+          .checked =
+              [this, checked = std::move(on_health_check)](const std::optional<Status>& status) {
+                if (context_.dispatcher->withholds_keys()) {
+                  RunOnEachLoop([](LoopServices& loop) { loop.guard_.OnKeysWithheld(); });
+                }
+                checked(status);
+              }});
   address_keeper_ = std::make_unique<AddressKeeper>(&context_, log);
   claim_monitor_ = std::make_unique<ClaimMonitor>(
       &context_, [this] { RunOnEachLoop([](LoopServices& loop) { loop.guard_.EndStreams(); }); });

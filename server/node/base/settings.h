@@ -148,6 +148,7 @@ struct Settings {
   std::string standby_key_file;
   std::string standby_user_file;  // holds NAME:PASSWORD
   std::vector<Address> standby_trusted_addresses;
+  bool standby_allow_unprotected = false;  // a copy may be less protected than its original
 
   std::vector<std::string> cors_origins;  // "*" allows all origins
 

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
+#include "net/proto/etcd/lease.pb.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd_files {
@@ -37,6 +38,24 @@ absl::StatusOr<Meta> ReadMeta(const bolt::Reader& reader, const std::string& fil
   meta.compacted = {std::max(scheduled, finished)};
   meta.is_swept = scheduled <= finished;
   return meta;
+}
+
+absl::StatusOr<std::map<std::uint64_t, Duration>> ReadLeases(const bolt::Reader& reader,
+                                                             const std::string& file) {
+  constexpr std::int64_t kSecondsMax = 9'000'000'000;  // etcd's limit; fits in nanoseconds
+  std::map<std::uint64_t, Duration> leases;
+  LOCKSTEP_RETURN_IF_ERROR(reader.Walk(kLeaseBucket, [&](std::string_view key,
+                                                         std::string_view value) {
+    const std::optional<std::uint64_t> id = ReadBigEndian(key);
+    leasepb::Lease lease;
+    if (!id || *id == 0 || !lease.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
+        static_cast<std::uint64_t>(lease.id()) != *id) {
+      return Corruption(file, "a lease cannot be decoded");
+    }
+    leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kSecondsMax));
+    return absl::OkStatus();
+  }));
+  return leases;
 }
 
 absl::Status WalkChanges(const bolt::Reader& reader, const std::string& file,

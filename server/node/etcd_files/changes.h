@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -27,6 +28,10 @@ struct Meta {
   bool is_swept = true;  // the compaction has finished
 };
 absl::StatusOr<Meta> ReadMeta(const bolt::Reader& reader, const std::string& file);
+
+// Returns the TTL of each lease, by its ID.
+absl::StatusOr<std::map<std::uint64_t, Duration>> ReadLeases(const bolt::Reader& reader,
+                                                             const std::string& file);
 
 // Visits each change in order. One with an empty key only advances the revision. An error stops the iteration.
 using VisitChange = std::function<absl::Status(ChangeKey, const mvccpb::KeyValue&)>;

@@ -17,6 +17,8 @@
 #include "net/cluster_codec.h"
 #include "net/kv_codec.h"
 #include "server/node/base/health_rules.h"
+#include "server/node/base/protection.h"
+#include "server/node/base/tls_inspector.h"
 #include "server/node/base/version.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/runtime/diagnostics.h"
@@ -87,8 +89,15 @@ void EncodeClusterResponse(const ServiceContext& node, const BackupStatus& statu
 }
 
 absl::Status ServeStatus(const BackupScheduler* backups, CallPtr& call) {
-  RespondFromStatus(call, [backups](UnaryCall& done, const Status& status) {
-    done.Succeed(DescribeNode(done.node, status, backups->status()));
+  v1::StatusRequest request;
+  request.ParseFromString(call->request);
+  RespondFromStatus(call, [backups, with_certificates = request.with_certificates()](
+                              UnaryCall& done, const Status& status) {
+    v1::StatusResponse response = DescribeNode(done.node, status, backups->status());
+    if (with_certificates && done.node.tls_inspector != nullptr) {
+      done.node.tls_inspector->AddOwnCertificates(response.mutable_client_port());
+    }
+    done.Succeed(response);
   });
   return absl::OkStatus();
 }
@@ -313,6 +322,10 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
                &response);
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());
+  *response.mutable_client_port() = ClientPortOf(settings);
+  for (const std::string& name : node.dispatcher->standby_progress().RecentStandbys(now)) {
+    response.add_standbys(name);
+  }
   for (const Diagnostic& diagnostic : DiagnoseNode(settings, status, node.links(), claim)) {
     if (diagnostic.event != kDiskStalledEvent) {  // it has a field of its own
       response.add_troubles(diagnostic.text);

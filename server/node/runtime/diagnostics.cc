@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "server/node/base/health_rules.h"
+#include "server/node/base/protection.h"
 
 namespace lockstep::server {
 namespace {
@@ -205,6 +206,9 @@ std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& sta
     for (const auto& [id, foreign] : status.strangers) {
       diagnostics.push_back({"", DescribeForeignNode(settings, status, links, id)});
     }
+  }
+  if (std::string why = WhyUnprotected(settings, status.standby); !why.empty()) {
+    diagnostics.push_back({"data-unprotected", std::move(why)});
   }
   if (status.is_disk_stalled || status.is_checkpoint_stalled) {
     diagnostics.push_back(

@@ -208,6 +208,9 @@ std::optional<Status> Dispatcher::GetStatusNow(Duration timeout, Execution execu
 }
 
 bool Dispatcher::CanRead(Duration timeout) {
+  if (withholds_keys_) {
+    return false;
+  }
   const Instant deadline = environment_.Now() + timeout;
   const ReplyResult reply = SubmitAsMember(Read{.keys = {"k"}}, deadline)
                                 .Take(deadline)
@@ -324,6 +327,11 @@ void Dispatcher::Publish(const Replica& replica) {
   other_responses_.SetContended(is_short && memory_.IsBorrowing(MemoryAccount::kSmallResponses));
   has_starved_watch_ = replica.has_starved_watch();
   has_queue_ = scheduler_->has_waiting();
+  if (const kv::StandbyState& state = replica.machine().standby().state();
+      std::exchange(withholding_version_, state.version) != state.version &&
+      limits_.withholds_keys != nullptr) {
+    withholds_keys_ = limits_.withholds_keys(state);
+  }
   const std::uint64_t version =
       replica.node().role() == Role::kLeader ? replica.machine().standby().state().version : 0;
   const std::uint64_t standby_term = version == 0 ? 0 : term_.load();
@@ -371,10 +379,15 @@ void Dispatcher::Respond(Reply&& reply, Instant now) {
       std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
   const std::size_t bytes = PayloadBytes(result);
   // A counted reply is a large read. It counts against the replica's memory budget, not the scheduler's.
-  auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes, now);
+  auto [done, hold, is_of_member] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes, now);
   if (reply.is_counted) {
     hold = MemoryHold(large_reads_, bytes);
     unread_large_reads_.emplace_back(reply.id, hold->Observe());
+  }
+  // The request was admitted before this member had applied the reason.
+  if (withholds_keys_ && bytes > 0 && !is_of_member) {
+    done(Unserved::kOutcomeUnknown, {});
+    return;
   }
   if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {
     responses_refused_.fetch_add(1);
@@ -406,6 +419,9 @@ std::vector<RequestId> Dispatcher::TakeConsumedReads() {
 
 // Each sink gets its responses in order, in one batch.
 void Dispatcher::Notify(std::vector<WatchResponse> responses) {
+  if (withholds_keys_) {
+    return;  // the access guard is about to end the streams
+  }
   using Batch = std::pair<WatchSink*, std::vector<WatchResponse>>;
   std::vector<Batch> batches;  // at most two for each loop of the client port
   for (WatchResponse& response : responses) {

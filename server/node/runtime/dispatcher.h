@@ -87,6 +87,8 @@ struct AdmissionLimits {
   std::optional<Limits> request_limits = {};
   // The phases of a request that takes this long are sampled several times. 0: no request is slow.
   Duration slow_request = {};
+  // Whether clients must get no keys from this member while the cluster has that state. Null: they may.
+  std::function<bool(const kv::StandbyState&)> withholds_keys = nullptr;
 };
 
 struct AdmissionCounts {
@@ -210,6 +212,8 @@ class Dispatcher {
   // False only if authentication is disabled, and replaying the log after a restart cannot enable it. It is updated
   // before the reply to the change is sent.
   bool auth_is_enabled() const { return auth_is_enabled_; }
+  // See AdmissionLimits::withholds_keys. It is updated before any response, and a client's response with keys is dropped.
+  bool withholds_keys() const { return withholds_keys_; }
   // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }
   ActivityTable& activity() { return activity_; }
@@ -349,7 +353,8 @@ class Dispatcher {
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
   Defragmenter defragmenter_;
-  std::uint64_t standby_version_ = 0;  // at the last Publish()
+  std::uint64_t standby_version_ = 0;      // at the last Publish()
+  std::uint64_t withholding_version_ = 0;  // of the standby state that withholds_keys_ reflects
 
   std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;
@@ -362,6 +367,7 @@ class Dispatcher {
   // The cluster version has all fields of a transaction. Otherwise the replica drops some before it encodes it.
   std::atomic<bool> is_cluster_current_ = false;
   std::atomic<bool> has_starved_watch_ = false;
+  std::atomic<bool> withholds_keys_ = false;
   std::atomic<bool> admitting_ = true;
   QueueSize paced_;
   QueueSize unpaced_;

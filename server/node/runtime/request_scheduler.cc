@@ -117,7 +117,8 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
       InFlight{std::move(request.done), &lane, cost, std::holds_alternative<Read>(request.body),
                now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
-               now, request.trace, request.arrived});
+               now, request.trace, request.arrived,
+               request.credentials.proof == kv::Credentials::Proof::kMember});
   return {last_id_,
           request.deadline,
           std::move(request.body),
@@ -268,7 +269,8 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   total_.response_bytes -= request.is_queued ? 0 : request.cost.response_bytes;
   total_.log_bytes -= request.cost.log_bytes;
   queued_log_bytes_ -= request.queued_log_bytes;
-  Finished finished{.done = std::move(request.done), .hold = MemoryHold()};
+  Finished finished{
+      .done = std::move(request.done), .hold = MemoryHold(), .is_of_member = request.is_of_member};
   if (request.cost.response_bytes != 0) {
     // The estimate decays slowly, and never reaches 0.
     lane.expected_bytes = std::max(bytes, lane.expected_bytes - lane.expected_bytes / 4);

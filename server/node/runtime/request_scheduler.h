@@ -66,6 +66,7 @@ class RequestScheduler {
     ReplyCallback done;
     // Nullopt if the response must be dropped: the reservations were far too small, and memory is exhausted.
     std::optional<MemoryHold> hold;
+    bool is_of_member = false;  // it has a member's credentials
   };
   // `bytes` is the response's size, or 0 if a read reached large_read_bytes, so the replica charged its own budget.
   Finished Finish(RequestId id, std::uint64_t bytes, Instant now = {});
@@ -104,6 +105,7 @@ class RequestScheduler {
     Instant sampled_at;
     RequestRecord* trace = nullptr;
     Instant arrived = {};
+    bool is_of_member = false;
     bool is_queued = false;  // in the replica; its reservation no longer counts in total_
     std::uint64_t queued_log_bytes = 0;  // moved from `cost`
 

@@ -29,6 +29,8 @@
 
 namespace lockstep::server {
 
+class TlsInspector;
+
 // The `method` label of the request metrics. Several RPCs may share one.
 class Method {
  public:
@@ -151,6 +153,7 @@ struct ServiceContext {
       remote_access = nullptr;
   // Whether anything listens at HOST:PORT. Thread-safe.
   std::function<bool(const std::string& address, Duration timeout)> accepts_connections = nullptr;
+  std::shared_ptr<const TlsInspector> tls_inspector = nullptr;  // null if no port can have TLS
 
   Instant Now() const { return environment->Now(); }
 

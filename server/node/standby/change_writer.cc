@@ -1,6 +1,7 @@
 #include "server/node/standby/change_writer.h"
 
 #include <utility>
+#include <vector>
 
 #include "core/kv/standby/codec.h"
 
@@ -27,18 +28,32 @@ absl::Status ChangeWriter::Add(const kv::KeyRowView& change) {
     ++staged_;
   }
   kv::AppendChange(change, &open_);
+  if (gate_ != nullptr && change.lease != LeaseId()) {
+    open_leases_.insert(change.lease);
+  }
   return absl::OkStatus();
 }
 
 void ChangeWriter::CompleteRevision() {
   whole_ += open_;
   open_.clear();
+  whole_leases_.merge(open_leases_);
+  open_leases_.clear();
   complete_ = last_;
 }
 
 absl::Status ChangeWriter::Flush() {
   if (whole_.empty()) {
     return absl::OkStatus();
+  }
+  if (gate_ != nullptr) {
+    LOCKSTEP_RETURN_IF_ERROR(gate_->AwaitUsers(complete_));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<kv::GrantLease> grants,
+                              gate_->LearnLeases(std::exchange(whole_leases_, {})));
+    if (!grants.empty()) {
+      in_flight_.push_back(local_.Submit(
+          {.action = kv::StandbyCommand::Action::kSetLeases, .data = kv::EncodeLeases(grants)}));
+    }
   }
   LOCKSTEP_RETURN_IF_ERROR(Propose(kv::StandbyCommand::Action::kApply, std::exchange(whole_, {})));
   proposed_ = complete_;

@@ -11,6 +11,11 @@ namespace {
 
 constexpr std::uint64_t kPageBytes = 1 << 20;
 
+// A source may have longer keys, but they cannot be the bounds of a read here.
+std::uint64_t KeyBytesMax(const Member& other) {
+  return other.local().node().settings->core.limits.key_bytes_max;
+}
+
 bool AreEqual(const kv::KeyValue& own, const mvccpb::KeyValue& other) {
   return own.key == other.key() && own.value.view() == other.value() &&
          own.create_revision == RevisionOf(other.create_revision()) &&
@@ -45,7 +50,8 @@ absl::StatusOr<std::size_t> CompareRange(Member other, const kv::KeyRange& keys,
 
 absl::Status CompareLastChange(const Member& other, Revision revision) {
   // The absence of a deleted key proves little, so the last change of a key that still exists is compared too.
-  const auto find_keys = [revision](const kv::Machine& machine) {
+  const auto find_keys = [revision,
+                          key_bytes_max = KeyBytesMax(other)](const kv::Machine& machine) {
     constexpr std::uint64_t kRevisionsMax = 64;
     const kv::History& history = machine.store().history();
     const Revision oldest = std::max(history.compacted(), Revision{1});
@@ -53,7 +59,8 @@ absl::Status CompareLastChange(const Member& other, Revision revision) {
     for (Revision each = revision; each >= oldest && revision.value - each.value < kRevisionsMax;
          each = each.Previous()) {
       const kv::Version* const change = history.ChangeFrom({each, 0});
-      if (change == nullptr || change->revision() != each) {
+      if (change == nullptr || change->revision() != each ||
+          change->key->key().size() > key_bytes_max) {
         continue;
       }
       const bool exists = history.FindAt(change->key->key(), revision) != nullptr;
@@ -68,7 +75,6 @@ absl::Status CompareLastChange(const Member& other, Revision revision) {
   };
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> keys, other.local().Inspect(find_keys));
   for (const std::string& key : keys) {
-    // A range, since the length of a single key is limited.
     LOCKSTEP_RETURN_IF_ERROR(CompareRange(other, {key, key + '\0'}, revision).status());
   }
   return absl::OkStatus();
@@ -81,13 +87,14 @@ absl::StatusOr<bool> Comparison::CompareNextPage(const Member& other) {
   };
   // The bounds come from this cluster. With a limit alone, etcd would count all remaining keys for each page.
   const auto find_page =
-      [first = next_, newest = other.revision(),
+      [first = next_, newest = other.revision(), key_bytes_max = KeyBytesMax(other),
        keys_max = other.local().node().thresholds.standby_page_keys](const kv::Machine& machine) {
         Page page{.revision = std::min(newest, machine.revision())};
         std::uint64_t bytes = 0;
         std::size_t keys = 0;
         machine.store().history().Walk({first, page.end}, {}, [&](const kv::Version& version) {
-          const bool is_full = keys++ == keys_max || bytes >= kPageBytes;
+          const bool is_full = (keys++ >= keys_max || bytes >= kPageBytes) &&
+                               version.key->key().size() <= key_bytes_max;
           bytes += version.key->key().size() + version.value_size();
           if (is_full) {
             page.end = version.key->key();

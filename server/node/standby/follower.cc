@@ -264,6 +264,11 @@ absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
   if (std::ranges::find(theirs.fences, state.fence()) == theirs.fences.end()) {
     return absl::FailedPreconditionError("the fence at the source was lifted");
   }
+  // The last revisions would wait for the users, which only a poll copies.
+  if (!HaveSameUsers(theirs.auth, state.auth)) {
+    return absl::FailedPreconditionError(
+        "the source's users or roles have just changed: try again");
+  }
   // An ID may have been granted again with another TTL, so none is taken as known.
   LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases({}));
   LOCKSTEP_RETURN_IF_ERROR(local.AwaitRevision(source.revision()));

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/kv/standby/codec.h"
+#include "server/node/base/protection.h"
 #include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server::standby {
@@ -69,13 +70,15 @@ absl::StatusOr<LocalState> Local::SettledState() const {
 
 absl::Status Local::SetState(LocalState* state, kv::ClusterMode mode, const Link& link,
                              StateOptions options) const {
-  const kv::StandbyState next{mode, state->standby.version + 1, link.SerializeAsString()};
+  Link stored = link;
+  InheritProtection(*node_->settings, state->standby, mode, &stored);
+  const kv::StandbyState next{mode, state->standby.version + 1, stored.SerializeAsString()};
   LOCKSTEP_RETURN_IF_ERROR(Execute({.action = kv::StandbyCommand::Action::kSetState,
                                     .revision = options.at_revision,
                                     .number = options.compact_to.value,
                                     .data = kv::EncodeStandbyRow({next, options.number_offset})}));
   state->standby = next;
-  state->link = link;
+  state->link = std::move(stored);
   state->revision = std::max(state->revision, options.compact_to);
   state->compacted = std::max(state->compacted, options.compact_to);
   return absl::OkStatus();

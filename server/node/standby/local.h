@@ -76,6 +76,7 @@ class Local {
   // Returns the state after all commands that were submitted before, and fails if the term is over.
   absl::StatusOr<LocalState> SettledState() const;
   // Sets the mode and the link, unless they have changed since `state` was read. Updates `state`.
+  // The link keeps the protection that the last one required.
   absl::Status SetState(LocalState* state, kv::ClusterMode mode, const Link& link,
                         StateOptions options = {}) const;
 

@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "core/kv/machine/recovered_state.h"
 #include "core/kv/standby/codec.h"
+#include "server/node/standby/protection_checks.h"
 #include "server/node/standby/remote.h"
 #include "storage/recovery.h"
 
@@ -155,6 +156,7 @@ absl::Status Follow(const Local& local, LocalState state, const v1::LinkRequest&
   LOCKSTEP_ASSIGN_OR_RETURN(const Member source, remote.Connect(local));
   Link link = remote.link();
   LOCKSTEP_RETURN_IF_ERROR(CheckSource(source, link, state));
+  LOCKSTEP_RETURN_IF_ERROR(CheckStandbyProtection(source, &link));
   if (state.is_standby()) {
     link.set_switchover(state.link.switchover());
     link.set_seed_compacted(state.link.seed_compacted());
@@ -215,6 +217,9 @@ absl::StatusOr<v1::SourceState> Describe(const Local& local,
                                          const v1::DescribeSourceRequest& request) {
   LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, LinearizableState(local));
   v1::SourceState source = SourceStateOf(state);
+  if (state.mode() == Mode::kActive) {
+    local.progress().AddStandby(request.standby_name(), local.node().Now());
+  }
   if (request.with_leases()) {
     LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls leases, local.Leases());
     for (const auto& [lease, time_to_live] : leases) {

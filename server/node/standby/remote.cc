@@ -95,6 +95,7 @@ absl::Status Member::Identify(Link* link) {
 absl::StatusOr<v1::SourceState> Member::Describe(bool with_leases, Duration timeout) const {
   v1::DescribeSourceRequest request;
   request.set_with_leases(with_leases);
+  request.set_standby_name(local_.node().settings->cluster_name);
   auto state = Call<v1::SourceState>("/lockstep.v1.Standby/Describe", request, timeout);
   if (state.ok() && state->origin() != origin_) {
     return OtherCluster();
@@ -193,13 +194,25 @@ absl::StatusOr<LeaseTtls> Member::Leases(const LeaseTtls& known) const {
     return ttls;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<LeaseId> ids, LeaseIds());
-  std::vector<kv::GrantLease> asked;
+  std::vector<LeaseId> unknown;
   for (const LeaseId id : ids) {
     if (const auto found = known.find(id); found != known.end()) {
       ttls.insert(*found);
     } else {
-      asked.push_back({id, Duration()});
+      unknown.push_back(id);
     }
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(LeaseTtls learned, TimesToLive(unknown));
+  ttls.merge(learned);
+  return ttls;
+}
+
+absl::StatusOr<LeaseTtls> Member::TimesToLive(const std::vector<LeaseId>& ids) const {
+  LeaseTtls ttls;
+  std::vector<kv::GrantLease> asked;
+  asked.reserve(ids.size());
+  for (const LeaseId id : ids) {
+    asked.push_back({id, Duration()});
   }
   std::vector<absl::Status> results(std::min(kTtlTasks, asked.size()));
   const auto ask = [&](std::size_t first) {

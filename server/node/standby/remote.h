@@ -73,6 +73,10 @@ class Member {
   absl::StatusOr<LeaseTtls> Leases(const LeaseTtls& known) const;
   absl::StatusOr<std::vector<LeaseId>> LeaseIds() const;
 
+  // These two ask by etcd's API. The second omits the leases that have ended, and a fenced Lockstep cluster refuses it.
+  absl::StatusOr<kv::AuthRow> AuthState() const;
+  absl::StatusOr<LeaseTtls> TimesToLive(const std::vector<LeaseId>& ids) const;
+
   absl::Status SetFence(std::uint64_t fence, bool is_raised) const;
   // Returns the compacted revision if it is above `known`, and otherwise `known`. REQUIRES: known <= revision().
   absl::StatusOr<Revision> CompactedRevision(Revision known) const;
@@ -114,7 +118,6 @@ class Member {
   absl::Status OtherCluster() const;
   absl::Status ToStatus(const net::Error& error) const;
   absl::StatusOr<v1::SourceState> Describe(bool with_leases, Duration timeout) const;
-  absl::StatusOr<kv::AuthRow> AuthState() const;
 
   Local local_;
   std::shared_ptr<net::Caller> caller_;

@@ -1,5 +1,6 @@
 #include "server/node/standby/replicator.h"
 
+#include <algorithm>
 #include <atomic>
 #include <filesystem>
 #include <memory>
@@ -11,6 +12,7 @@
 #include "server/node/etcd_files/changes.h"
 #include "server/node/standby/change_writer.h"
 #include "server/node/standby/comparison.h"
+#include "server/node/standby/protection_checks.h"
 #include "server/node/standby/seed.h"
 #include "server/node/standby/spool.h"
 
@@ -54,7 +56,8 @@ absl::Status CopyHistory(const Member& source, Revision from, Revision until) {
   if (from >= until) {
     return absl::OkStatus();
   }
-  ChangeWriter writer(source.local(), from);
+  ChangeGate gate(source);
+  ChangeWriter writer(source.local(), from, &gate);
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::CallStream> watch,
                             source.Watch(from.Next()));
   while (writer.complete() < until) {
@@ -89,12 +92,14 @@ absl::Status CatchUp(const Member& source, const LocalState& state, Revision unt
 absl::Status CopySpool(const Member& source, Spool& spool) {
   const Local& local = source.local();
   LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, local.State());
-  ChangeWriter writer(local, state.revision);
+  ChangeGate gate(source);
+  ChangeWriter writer(local, state.revision, &gate);
   Instant behind_since = Instant::Never();
   for (bool was_empty = false;;) {
     LOCKSTEP_RETURN_IF_ERROR(local.CheckCanceled());
     const absl::StatusOr<std::optional<std::string>> bytes =
-        spool.Pop(local.node().Now() + (was_empty ? kIdleCheckInterval : Duration()));
+        spool.Pop(was_empty ? local.node().Now() + kIdleCheckInterval
+                            : std::max(local.node().Now(), gate.gathers_until()));
     if (!bytes.ok()) {
       LOCKSTEP_RETURN_IF_ERROR(writer.Finish());
       return bytes.status();
@@ -125,7 +130,7 @@ absl::Status CopySpool(const Member& source, Spool& spool) {
 
 absl::Status Replicate(const Member& source, ReplicationStage* stage) {
   const Local& local = source.local();
-  LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, local.SettledState());
+  LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.SettledState());
   if (!state.is_standby()) {
     return absl::CancelledError("this cluster is no longer a standby");
   }
@@ -141,6 +146,8 @@ absl::Status Replicate(const Member& source, ReplicationStage* stage) {
   Revision watched_after;
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::CallStream> watch,
                             watched.Watch({}, &watched_after));
+  // A member changes its requirements only in a restart, which would end this watch.
+  LOCKSTEP_RETURN_IF_ERROR(RecordProtection(source, &state));
   Spool spool(local, std::filesystem::path(local.node().settings->data_dir) / kSpoolFileName);
   const std::unique_ptr<net::Task> receiver = local.node().environment->Spawn("standby-watch", [&] {
     absl::Status status;

@@ -230,8 +230,24 @@ class Seeder {
     return WalkOutdatedKeys(erase).status();
   }
 
+  // The standby may be promoted before the first poll of the leases.
+  absl::Status GrantLeases() {
+    constexpr std::size_t kLeasesMax = 4096;
+    LOCKSTEP_ASSIGN_OR_RETURN(const auto leases, etcd_files::ReadLeases(reader_, name_));
+    std::vector<kv::GrantLease> grants;
+    for (const auto& [id, time_to_live] : leases) {
+      grants.push_back({{id}, time_to_live});
+      if (grants.size() == kLeasesMax || id == leases.rbegin()->first) {
+        LOCKSTEP_RETURN_IF_ERROR(
+            local_.Execute({.action = kv::StandbyCommand::Action::kSetLeases,
+                            .data = kv::EncodeLeases(std::exchange(grants, {}))}));
+      }
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status Load() {
-    ChangeWriter writer(local_, state_.revision);
+    ChangeWriter writer(local_, state_.revision, /*gate=*/nullptr);
     Revision last;
     LOCKSTEP_RETURN_IF_ERROR(etcd_files::WalkChanges(
         reader_, name_, [&](etcd_files::ChangeKey id, const mvccpb::KeyValue& key_value) {
@@ -242,6 +258,7 @@ class Seeder {
         }));
     writer.CompleteRevision();
     LOCKSTEP_RETURN_IF_ERROR(writer.Finish());
+    LOCKSTEP_RETURN_IF_ERROR(GrantLeases());
     // A switchover may have been undone meanwhile.
     LOCKSTEP_ASSIGN_OR_RETURN(state_, local_.State());
     Link link = state_.link;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/standby/client_checks.h"
 #include "server/node/standby/follower.h"
 #include "server/node/standby/operations.h"
 #include "server/node/standby/replayer.h"
@@ -137,12 +138,14 @@ RpcTable StandbyService::Rpcs() {
                            worker_->CompareNow();
                            return absl::OkStatus();
                          }),
-      OperatorRpc<v1::SwitchoverRequest>("/lockstep.v1.Standby/Switchover",
-                                         [this](const Local& local, const LocalState& state,
-                                                const v1::SwitchoverRequest& request) {
-                                           return Switchover(local, state,
-                                                             {request.fence_timeout_ns()});
-                                         }),
+      OperatorRpc<v1::SwitchoverRequest>(
+          "/lockstep.v1.Standby/Switchover",
+          [this](const Local& local, const LocalState& state,
+                 const v1::SwitchoverRequest& request) {
+            LOCKSTEP_RETURN_IF_ERROR(CheckClients(local, state, request));
+            return Switchover(local, state, {request.fence_timeout_ns()});
+          }),
+      OperatorRpc<v1::SwitchoverRequest>("/lockstep.v1.Standby/CheckClients", &CheckClients),
       OperatorRpc<Empty>("/lockstep.v1.Standby/UndoSwitchover",
                          [](const Local& local, const LocalState& state, const Empty&) {
                            return Undo(local, state);

@@ -349,6 +349,9 @@ std::vector<Setting> MakeSettings() {
       DialedList("standby-trusted-address", "Standby", &S::standby_trusted_addresses,
                  "Address of a member of that cluster which may get the password, although "
                  "standby-trusted-ca-file is unset; once for each member."),
+      Either("standby-allow-unprotected", "Standby", kOn, kOff, &S::standby_allow_unprotected,
+             "Let this member serve a copy without the TLS or client certificates that its source "
+             "requires, and replay to an etcd that is less protected than this cluster."),
 
       OneOf("log-level", "Log", "LEVEL", {"debug", "info", "warning", "error"}, &S::log_level,
             "Minimum level to log: debug, info, warning or error."),

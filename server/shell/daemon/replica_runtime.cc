@@ -8,11 +8,13 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/machine/machine.h"
 #include "net/system_environment.h"
+#include "server/node/base/protection.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "server/shell/config/ignored_settings.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/remote_access.h"
+#include "server/shell/rpc/system_tls_inspector.h"
 
 namespace lockstep::server {
 
@@ -86,7 +88,10 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
                                                      4 * settings_.queued_requests_max,
                                .paced_request_bytes_max = 8 * settings_.queued_request_bytes_max,
                                .request_limits = settings_.core.limits,
-                               .slow_request = settings_.slow_request};
+                               .slow_request = settings_.slow_request,
+                               .withholds_keys = [this](const kv::StandbyState& state) {
+                                 return !WhyUnprotected(settings_, state).empty();
+                               }};
   PeerSender* const sender = this;
   driver_ =
       std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &dependencies.observer);
@@ -116,7 +121,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
                            dependencies.certificates] { return certificates.Describe(); },
       .pin_value_files = [this] { return store_.state().PinValueFiles(); },
       .remote_access = std::bind_front(&LoadRemoteAccess, std::cref(settings_)),
-      .accepts_connections = &AcceptsConnections};
+      .accepts_connections = &AcceptsConnections,
+      .tls_inspector = NewTlsInspector(settings_)};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

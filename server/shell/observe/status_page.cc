@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cmath>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "server/node/base/health_rules.h"
 #include "server/node/native/cluster_service.h"
 #include "server/node/rpc/invoke.h"
@@ -34,13 +36,36 @@ double Quantile(const Metrics::Buckets& buckets, double fraction) {
   return NAN;
 }
 
-// Unless `is_full`, it has only the kinds of data that /metrics has. That excludes addresses, and the texts of
-// findings, which quote addresses, paths and errors. Node IDs are strings, since JavaScript would round them.
+// Only the leader knows the lag. Each member knows the standbys that poll it.
+void AddStandbyState(const ctl::Survey& survey, bool is_full, nlohmann::json* json) {
+  const v1::StandbyStatus& standby = survey.View()->standby();
+  (*json)["mode"] = absl::AsciiStrToLower(v1::StandbyStatus::Mode_Name(standby.mode()));
+  if (standby.has_lag_ns()) {
+    (*json)["copy_lag_ns"] = standby.lag_ns();
+  }
+  std::set<std::string> standbys;
+  for (const ctl::EndpointStatus& response : survey.responses) {
+    if (response.status) {
+      standbys.insert(response.status->standbys().begin(), response.status->standbys().end());
+    }
+  }
+  (*json)["standbys"] = standbys.size();
+  if (is_full) {
+    (*json)["standby_names"] = standbys;
+    (*json)["other_urls"] = std::vector(standby.urls().begin(), standby.urls().end());
+  }
+}
+
+// Unless `is_full`, it has only the cluster's name and the kinds of data that /metrics has. That excludes addresses, and
+// the texts of findings, which quote addresses, paths and errors.
+// Node IDs are strings, since JavaScript would round them.
 std::string SurveyJson(const ctl::Survey& survey, const ctl::Findings& findings,
-                       const nlohmann::json& series, bool is_full) {
+                       const nlohmann::json& series, const std::string& cluster_name,
+                       bool is_full) {
   const v1::StatusResponse& own = *survey.responses.front().status;
   const v1::StatusResponse& view = *survey.View();
-  nlohmann::json json = {{"node", std::to_string(own.node_id())},
+  nlohmann::json json = {{"cluster", cluster_name},
+                         {"node", std::to_string(own.node_id())},
                          {"leader", std::to_string(view.leader_id())},
                          {"term", view.term()},
                          {"keys", own.keys()},
@@ -48,6 +73,7 @@ std::string SurveyJson(const ctl::Survey& survey, const ctl::Findings& findings,
                          {"series", series},
                          {"members", nlohmann::json::array()},
                          {"findings", nlohmann::json::array()}};
+  AddStandbyState(survey, is_full, &json);
   for (const v1::Member& member : view.members()) {
     nlohmann::json row = {{"node", std::to_string(member.node_id())},
                           {"learner", member.standing() == v1::Member::LEARNER}};
@@ -112,8 +138,9 @@ void StatusPage::UpdateIfRequested() {
     const ctl::Survey survey = QueryMembers(*status);
     const ctl::Findings findings = ConfirmFindings(survey);
     const nlohmann::json series = CopySeries();
-    std::string full_json = SurveyJson(survey, findings, series, /*is_full=*/true);
-    std::string public_json = SurveyJson(survey, findings, series, /*is_full=*/false);
+    const std::string& name = node_.settings->cluster_name;
+    std::string full_json = SurveyJson(survey, findings, series, name, /*is_full=*/true);
+    std::string public_json = SurveyJson(survey, findings, series, name, /*is_full=*/false);
     const net::MutexLock lock(mutex_);
     expires_ = is_stopping_ ? Instant() : survey.began + kSurveyLifetime;
     full_json_.swap(full_json);

@@ -94,6 +94,9 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
   }
   LOCKSTEP_ASSIGN_OR_RETURN(certificates->outgoing_, OutgoingTls::Load(settings));
   LOCKSTEP_RETURN_IF_ERROR(LoadRemoteAccess(settings, {}, HasRemoteTlsSettings(settings)).status());
+  if (!settings.standby_cert_file.empty()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(certificates->standby_, LoadRemoteTls(settings, /*uses_tls=*/true));
+  }
   certificates->Inspect();
   return certificates;
 }
@@ -143,6 +146,9 @@ Certificates::FileStates Certificates::Inspect() {
     add(settings_.peer_client_cert_file.empty() ? peers_.setting : "peer-client-cert-file",
         "peer-trusted-ca-file", client,
         rpc::WhyPeersReject(client.contents, limits, rpc::TlsRole::kClient, ""));
+  }
+  if (standby_ != nullptr) {
+    add("standby-cert-file", "standby-trusted-ca-file", standby_->Reload(), "");
   }
   const net::MutexLock lock(mutex_);
   states_ = states;

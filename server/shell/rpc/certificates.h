@@ -48,8 +48,10 @@ class Certificates {
 
   const OutgoingTls& outgoing() const { return outgoing_; }
 
-  // Whether a port uses TLS. If none does, Poll() has nothing to do.
-  bool has_tls() const { return clients_.tls != nullptr || peers_.tls != nullptr; }
+  // Whether there is any certificate. If not, Poll() has nothing to do.
+  bool has_tls() const {
+    return clients_.tls != nullptr || peers_.tls != nullptr || standby_ != nullptr;
+  }
   // Reloads changed files and logs warnings. Call it periodically, from one thread.
   void Poll();
 
@@ -87,6 +89,7 @@ class Certificates {
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
   bool verifies_peer_san_ = false;
   OutgoingTls outgoing_;
+  std::shared_ptr<const rpc::TlsClient> standby_;  // null without standby-cert-file
   std::chrono::steady_clock::time_point next_inspection_;
   std::map<std::string, Logged> logged_;  // by setting
   mutable net::Mutex mutex_;

@@ -110,6 +110,7 @@ class ClientConnection {
   ClientConnection& operator=(const ClientConnection&) = delete;
 
   int fd() const { return socket_.descriptor(); }
+  const Socket& socket() const { return socket_; }
   // Whether Flush() must be called again once fd() is writable. TLS may also be waiting for the server's handshake, so
   // call Flush() after each Receive() too.
   bool blocked() const { return socket_.is_tls() ? socket_.waits_to_write() : !unsent_.empty(); }

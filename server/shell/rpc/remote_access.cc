@@ -81,9 +81,8 @@ bool HasRemoteTlsSettings(const Settings& settings) {
          !settings.standby_key_file.empty();
 }
 
-absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings,
-                                              const std::vector<std::string>& addresses,
-                                              bool uses_tls) {
+absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> LoadRemoteTls(const Settings& settings,
+                                                                    bool uses_tls) {
   if (!uses_tls && HasRemoteTlsSettings(settings)) {
     return absl::InvalidArgumentError(
         "standby-trusted-ca-file or standby-cert-file is set, so the URLs must begin with "
@@ -93,19 +92,26 @@ absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings,
     return absl::InvalidArgumentError(
         "set both standby-cert-file and standby-key-file, or neither");
   }
-  const auto tls = rpc::TlsClient::Load({.enabled = uses_tls,
-                                         .ca_file = settings.standby_trusted_ca_file,
-                                         .cert_file = settings.standby_cert_file,
-                                         .key_file = settings.standby_key_file},
-                                        {.version_min = settings.tls_version_min,
-                                         .version_max = settings.tls_version_max,
-                                         .cipher_suites = settings.cipher_suites});
+  auto tls = rpc::TlsClient::Load({.enabled = uses_tls,
+                                   .ca_file = settings.standby_trusted_ca_file,
+                                   .cert_file = settings.standby_cert_file,
+                                   .key_file = settings.standby_key_file},
+                                  {.version_min = settings.tls_version_min,
+                                   .version_max = settings.tls_version_max,
+                                   .cipher_suites = settings.cipher_suites});
   if (!tls.ok()) {
     return absl::InvalidArgumentError(
         absl::StrCat("standby-trusted-ca-file, standby-cert-file or standby-key-file: ",
                      tls.status().message()));
   }
-  RemoteAccess access{.transport = std::make_shared<rpc::PooledTransport>(*tls)};
+  return tls;
+}
+
+absl::StatusOr<RemoteAccess> LoadRemoteAccess(const Settings& settings,
+                                              const std::vector<std::string>& addresses,
+                                              bool uses_tls) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto tls, LoadRemoteTls(settings, uses_tls));
+  RemoteAccess access{.transport = std::make_shared<rpc::PooledTransport>(tls)};
   if (!settings.standby_user_file.empty()) {
     LOCKSTEP_RETURN_IF_ERROR(CheckMayGetPassword(settings, addresses));
     LOCKSTEP_RETURN_IF_ERROR(ReadUserFile(settings.standby_user_file, &access));

@@ -39,6 +39,7 @@ class Socket {
 
   int descriptor() const { return descriptor_; }
   bool is_tls() const { return tls_ != nullptr; }
+  SSL* tls() const { return tls_.get(); }
   // False during the TLS handshake.
   bool is_established() const { return !is_tls() || SSL_is_init_finished(tls_.get()) != 0; }
   // Null if the other end has presented none.

@@ -112,6 +112,19 @@ def test_failover_quorum_loss_and_recovery(new_cluster, browser):
     browser.wait('#state', 'Healthy')
 
 
+def test_standby_and_its_source_show_each_other(new_cluster, browser):
+    source = start(new_cluster()[1])
+    standby = start(new_cluster()[1], '--cluster-name=reserve')
+    source.put('k')
+    standby.ctl('standby', 'follow', '--from', source.client_url)
+    browser.open(standby.spare_port)
+    browser.wait('#state', 'Standby')
+    browser.wait('#node', 'cluster reserve')
+    browser.wait('#copies', f'Follows its source at {source.client_url}, and refuses writes · lag')
+    browser.open(source.spare_port)
+    browser.wait('#copies', 'Standbys: reserve')
+
+
 def test_transient_finding_needs_more_than_one_survey(new_cluster):
     member = start(new_cluster(3)[1])
     assert member.request('GET', '/status.json').status == 202  # no survey runs unless requested

@@ -189,22 +189,21 @@ def test_read_access_to_the_prefix_is_enough(source, target, importer):
     source.call('auth/user/grant', {'user': 'reader', 'role': 'reader'})
     source.call('auth/role/grant', {'name': 'reader', 'perm': permission('app')})
     source.call('auth/enable')
-    importer.once('--prefix', 'app/', '--from-user', f'reader:{password("reader")}')
+    importer.once('--allow-unprotected', '--prefix', 'app/', '--from-user', f'reader:{password("reader")}')
     assert list(target.kvs()) == ['app/a']
 
 
-def test_warning_if_only_the_source_has_authentication(source, target, importer):
-    warning = 'warning: authentication is enabled in the source but not in this cluster'
+def test_refusal_if_only_the_source_has_authentication(source, target, importer):
     flags = ['--overwrite', '--from-user', f'root:{password("root")}']
     source.put('a')
-    assert warning not in importer.once(*flags).stderr
+    importer.once(*flags)
     enable_auth(source)
     error = importer.once('--overwrite', code=4).stderr
     assert f'the source ({importer.proxy.address}): user name is empty' in error and '--from-user' in error
-    assert warning in importer.once(*flags).stderr
-    assert json.loads(importer.once('--json', *flags).stdout)['unprotected']
+    assert 'the source requires authentication' in importer.once(*flags, code=4).stderr
+    assert json.loads(importer.once('--json', '--allow-unprotected', *flags).stdout)['unprotected']
     enable_auth(target)
-    assert warning not in importer.once(user_flag('root'), *flags).stderr
+    importer.once(user_flag('root'), *flags)
     error = importer.once(*flags, code=4).stderr
     assert 'user name is empty' in error and 'the source' not in error
 

@@ -108,7 +108,8 @@ CLIENT_PORT = {
     'lockstep.v1.Inspect/GetDiagnostics': (ROOT, {}),
     'lockstep.v1.Standby/Status': (USER, {}),
     **{f'lockstep.v1.Standby/{name}': (ROOT, {})
-       for name in ('Follow', 'Replay', 'Promote', 'Compare', 'Switchover', 'UndoSwitchover', 'Describe')},
+       for name in ('Follow', 'Replay', 'Promote', 'Compare', 'CheckClients', 'Switchover', 'UndoSwitchover',
+                    'Describe')},
     'lockstep.v1.Standby/Fence': (ROOT, {'lift': True}),
     'lockstep.v1.Forming/Look': (ABSENT, {}),
     'lockstep.v1.Peer/Exchange': (ABSENT, {}),

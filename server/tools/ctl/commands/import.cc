@@ -24,6 +24,7 @@
 #include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/import/imported_leases.h"
 #include "server/tools/ctl/import/requests.h"
+#include "server/tools/ctl/import_guard.h"
 #include "server/tools/ctl/line_reader.h"
 #include "server/tools/ctl/output/key_line.h"
 #include "server/tools/ctl/output/output.h"
@@ -309,34 +310,6 @@ std::optional<net::Error> ProbeAuthError(net::Client& source, const std::string&
              : std::nullopt;
 }
 
-// Whether the source rejects a client without the import's credentials (etcd 3.4 has no AuthStatus). False if unknown.
-bool HasAuthentication(net::ClientOptions source) {
-  const bool has_certificate = source.tls.enabled && !source.tls.cert_file.empty();
-  if (source.user.empty() && !has_certificate) {
-    return false;  // with authentication, the import itself would fail
-  }
-  // TLS may require the certificate. A login overrides its user, and is ignored without authentication.
-  source.user = source.password = has_certificate ? "lockstepctl-import-probe" : "";
-  const absl::StatusOr<std::unique_ptr<net::Client>> client = net::Client::Connect(source);
-  return client.ok() && ProbeAuthError(**client, "").has_value();
-}
-
-// Warns, and returns true, if only the source has authentication.
-bool WarnIfUnprotected(const net::ClientOptions& source, net::Client& target) {
-  if (!HasAuthentication(source)) {
-    return false;
-  }
-  const auto status = target.AuthStatus({.timeout = kProbeTimeout});
-  if (!status.done() || status.value().enabled()) {
-    return false;
-  }
-  Log("warning: authentication is enabled in the source but not in this cluster, where any client "
-      "can "
-      "read and write the imported keys. Users and roles are not imported: add them, and run "
-      "`lockstepctl auth enable`");
-  return true;
-}
-
 bool IsIgnored(int signal_number) {
   struct sigaction action = {};
   return sigaction(signal_number, nullptr, &action) == 0 && action.sa_handler == SIG_IGN;
@@ -407,8 +380,12 @@ Printed ImportFromCluster(const ImportOptions& options, const Context& context) 
     return PrintError(Annotate("--from", source.status()), ExitCode::kUsage);
   }
   Terminal terminal;
-  WarnIfUnprotected(source_options, target);
-  CopyResult result = CopyCluster(options.copy, **source, target, terminal);
+  ImportGuard guard(source->get(), &target);
+  CopyOptions copy = options.copy;
+  if (!options.allows_unprotected) {
+    copy.check_write = [&guard] { return guard.Check(); };
+  }
+  CopyResult result = CopyCluster(copy, **source, target, terminal);
   if (result.error && (result.error->cause == net::ErrorCause::kUnauthenticated ||
                        result.error->cause == net::ErrorCause::kPermissionDenied)) {
     if (const std::optional<net::Error> denial = ProbeAuthError(**source, options.copy.prefix)) {
@@ -418,8 +395,11 @@ Printed ImportFromCluster(const ImportOptions& options, const Context& context) 
                        "LOCKSTEP_FROM_USER");
     }
   }
-  // Check again: the first warning may have scrolled away, or the user may have enabled authentication.
-  const bool is_unprotected = !result.error && WarnIfUnprotected(source_options, target);
+  bool is_unprotected = false;
+  if (!result.error && context.json) {
+    const net::Outcome<std::string> lacking = guard.FindLacking();
+    is_unprotected = lacking.done() && !lacking.value().empty();
+  }
   return PrintCopyResult(result, is_unprotected, context.json);
 }
 
@@ -461,6 +441,9 @@ class ImportCommand final : public CommandWithOptions<ImportOptions> {
         "Do not advance this cluster's revision, which compacts its history. Clients must "
         "then discard the source's revisions. Requires --from; implied if this cluster has "
         "keys outside --prefix.");
+    app.add_flag("--allow-unprotected", options_.allows_unprotected,
+                 "Import although this cluster lacks the TLS, client certificates or "
+                 "authentication that the source requires. Requires --from.");
     app.add_option("--from-user", user_,
                    "User name and password for the source. The environment variable keeps the "
                    "password out of the process list.")
@@ -505,6 +488,9 @@ class ImportCommand final : public CommandWithOptions<ImportOptions> {
     }
     if (options_.copy.keep_history) {
       return Invalid("import: --keep-history requires --from");
+    }
+    if (options_.allows_unprotected) {
+      return Invalid("import: --allow-unprotected requires --from");
     }
     return absl::OkStatus();
   }

@@ -21,6 +21,7 @@ struct ImportOptions {
   net::TlsFiles tls;
   std::string user;
   std::string password;
+  bool allows_unprotected = false;  // this cluster may admit clients that the source refuses
 };
 
 }  // namespace lockstep::server::ctl

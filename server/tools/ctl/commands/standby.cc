@@ -14,6 +14,7 @@
 #include "absl/strings/strip.h"
 #include "net/client/caller.h"
 #include "net/proto/standby.pb.h"
+#include "server/node/base/tls_inspector.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/doctor/finding.h"
 #include "server/tools/ctl/flags.h"
@@ -307,6 +308,15 @@ class SwitchoverCommand final : public Command {
     app.add_flag("--dry-run", is_dry_run_,
                  "Compare all keys and print the plan, but fence nothing.");
     app.add_flag("--yes", is_confirmed_, "Do not prompt for a confirmation on a terminal.");
+    app.add_option("--accept", accepted_,
+                   "Differences that the clients are prepared for: tls, server-ca, server-names, "
+                   "client-ca, or keys that they could not write.")
+        ->type_name("KIND,...")
+        ->delimiter(',')
+        ->check(CLI::IsMember({ClientObstacle::kTls, ClientObstacle::kServerCa,
+                               ClientObstacle::kServerNames, ClientObstacle::kClientCa,
+                               ClientObstacle::kKeys})
+                    .description(""));
     app.add_flag("--undo", undoes_, "Undo an unfinished switchover: lift its fence.");
     app.add_option(
            "--fence-timeout", fence_timeout_text_,
@@ -347,6 +357,13 @@ class SwitchoverCommand final : public Command {
                                 "the two clusters have diverged: " + outcome.value().divergence()},
                    context.json);
     }
+    if (is_dry_run_) {
+      v1::SwitchoverRequest request;
+      request.mutable_accepted()->Add(accepted_.begin(), accepted_.end());
+      if (const auto error = client.Call("CheckClients", request, kLeaderWorkTime).error()) {
+        return Print(net::NotDone{error->kind, error->text}, context.json);
+      }
+    }
     if (!outcome.value().urls().empty() &&
         !Announce(SwitchoverPlan(outcome.value()), is_confirmed_ || is_dry_run_)) {
       return PrintUnconfirmed(context.json);
@@ -374,6 +391,7 @@ class SwitchoverCommand final : public Command {
   StandbyOutcome SwitchOver(StandbyClient& client) const {
     v1::SwitchoverRequest request;
     request.set_fence_timeout_ns(fence_timeout_.ns);
+    request.mutable_accepted()->Add(accepted_.begin(), accepted_.end());
     const auto attempt = [&] {
       return client.Call("Switchover", request, kLeaderWorkTime + fence_timeout_);
     };
@@ -428,6 +446,7 @@ class SwitchoverCommand final : public Command {
   bool is_dry_run_ = false;
   bool is_confirmed_ = false;
   bool undoes_ = false;
+  std::vector<std::string> accepted_;
   std::optional<std::string> fence_timeout_text_;
   Duration fence_timeout_;
 };

@@ -417,7 +417,10 @@ class Copier {
 
   // Writes the batch and the mark.
   bool Write() {
-    if (!Succeeded(writer_.Write(batch_, mark_))) {
+    const bool is_checked =
+        options_.check_write != nullptr && (!batch_.empty() || !writer_.marked());
+    if ((is_checked && !Succeeded(options_.check_write())) ||
+        !Succeeded(writer_.Write(batch_, mark_))) {
       return false;
     }
     changes_ += batch_.size();

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -41,6 +42,9 @@ struct CopyOptions {
   bool keep_history = false;  // do not advance the target's revision
   std::size_t keys_per_request = Batch::kChangesMax;
   net::PageOptions pages = {};  // the pagination of range reads
+  // Unless null, it is called before the first write to the target, and between reading any keys and writing them. An
+  // error ends the import.
+  std::function<std::optional<net::Error>()> check_write = nullptr;
 };
 
 struct CopyResult {
