@@ -111,7 +111,7 @@ if with_grpc
     'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
     'core/disk_space.h', 'core/random.h', 'core/released_names.h', 'core/replica.h', 'core/request.h', 'core/request_limits.h',
     'core/sizes.h', 'core/state_machine.h', 'core/stored_state.h', 'core/types.h', 'core/watch.h',
-    'core/kv/auth_types.h', 'core/kv/standby_types.h', 'core/kv/bounds.h',
+    'core/kv/auth_types.h', 'core/kv/standby_types.h', 'core/kv/bounds.h', 'core/kv/operation_counts.h',
     'core/kv/codec.h', 'core/kv/rows.h', 'core/kv/types.h', 'core/raft/config.h', 'core/raft/event.h',
     'core/raft/membership.h', 'core/raft/membership_change.h', 'core/raft/membership_claims.h',
     'core/raft/message.h', 'core/raft/quorum.h', subdir : 'lockstep', preserve_path : true)

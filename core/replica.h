@@ -8,6 +8,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_H_
 #define LOCKSTEP_CORE_REPLICA_H_
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -18,6 +19,7 @@
 
 #include "core/disk_space.h"
 #include "core/kv/bounds.h"
+#include "core/kv/operation_counts.h"
 #include "core/kv/types.h"
 #include "core/raft/config.h"
 #include "core/raft/event.h"
@@ -175,6 +177,37 @@ struct PeerStatus {
   bool is_lagging = false;   // it is late in storing entries
 };
 
+// Divides Status::index_bytes. The boundary between keys and history is an estimate.
+struct IndexParts {
+  std::uint64_t keys = 0;
+  std::uint64_t history = 0;
+  std::uint64_t leases = 0;
+  std::uint64_t watches = 0;
+  std::uint64_t other =
+      0;  // the responses that sessions have saved, a standby's staged changes, and fragmentation
+};
+
+// How long entries took from their first slice to their last. One that never paused counts as 0.
+struct ApplyTimes {
+  static constexpr Duration kFirstBound = Microseconds(100);
+  std::array<std::uint64_t, 21> buckets = {};  // the bounds double, and the last bucket has none
+  Duration sum = {};
+};
+
+// A request that takes this long counts as slow in etcd's metrics.
+inline constexpr Duration kSlowApply = Milliseconds(100);
+
+// Totals since the start, for metrics.
+struct ReplicaCounts {
+  kv::OperationCounts operations = {};
+  std::uint64_t leases_expired_as_leader = 0;
+  ApplyTimes succeeded_entries = {};
+  ApplyTimes failed_entries = {};  // their result was an error
+  std::uint64_t slow_entries = 0;
+  std::uint64_t late_heartbeats = 0;      // by more than their interval; each follower counts
+  std::uint64_t failed_read_indexes = 0;  // batches of reads that lost their leader
+};
+
 struct Status {
   ClusterId cluster;
   NodeId id;
@@ -223,6 +256,12 @@ struct Status {
   bool is_lagging = false;
   std::uint64_t spilled_bytes = 0;  // of the entries on disk that only followers need
   kv::StandbyState standby = {};
+  IndexParts index_parts = {};
+  std::uint64_t leases = 0;
+  std::uint64_t unsynced_watches = 0;
+  Revision compacted = {};
+  bool is_installing_snapshot = false;
+  ReplicaCounts counts = {};
 };
 
 class Replica {

@@ -114,11 +114,14 @@ inline constexpr char kStateUnconfirmed[] =
 
 inline constexpr char kDiskStalled[] = "this member's disk is stalled: use another member";
 
+inline constexpr char kDataInconsistent[] =
+    "the members' data is inconsistent, so reads and writes are refused: run 'lockstepctl doctor'";
+
 struct Refusal {
   RefusalKind kind = RefusalKind::kUnknown;
   NodeId leader;     // for kNotLeader; 0 if unknown
   std::string text;  // human-readable
-  // For kNotLeader: the request usually needs no leader, but this member's state may be incomplete.
+  // For kNotLeader: the request usually needs no leader, but this member's state may be incomplete or wrong.
   bool is_state_unconfirmed = false;
   // For kInvalid: the response would exceed the size limit.
   bool is_response_too_large = false;

@@ -211,6 +211,8 @@ def metrics_page(build: Path) -> Iterator[str]:
     with Cluster(build / 'server', 2, flags=['--disk-reserve-mib=0']) as cluster:
         start_members(cluster)
         while True:
+            for member in cluster:  # its checks have metrics once they have run
+                member.request('GET', '/readyz', port=member.spare_port)
             leader = max(map(scrape, cluster), key=len)
             missing = expected - set(leader)
             if not missing:
@@ -218,7 +220,7 @@ def metrics_page(build: Path) -> Iterator[str]:
             if time.monotonic() > deadline:
                 raise TimeoutError(f'no member exports {", ".join(sorted(missing))}: see start_members() in {__file__}')
             time.sleep(0.1)
-    for heading, prefixes in (("Lockstep's metrics", ('lockstep_',)), ("etcd's metrics", ('etcd_', 'grpc_')),
+    for heading, prefixes in (("Lockstep's metrics", ('lockstep_',)), ("etcd's metrics", ('etcd_', 'grpc_', 'os_')),
                               ('Process metrics', ('process_',))):
         yield f'## {heading}'
         yield table(['name', 'type', 'labels', 'description'],

@@ -1,6 +1,7 @@
 #include "core/replica/applier.h"
 
 #include <algorithm>
+#include <variant>
 
 #include "core/kv/command/command_view.h"
 
@@ -11,6 +12,16 @@ constexpr std::uint64_t kPrefetchedEntries = 256;
 // Limits the total size of the prefetched values and of the entries that are decoded to find them.
 constexpr std::uint64_t kPrefetchedBytes = 8 << 20;
 
+void AddApplyTime(Duration took, ApplyTimes& times) {
+  std::size_t bucket = 0;
+  for (Duration bound = ApplyTimes::kFirstBound; took > bound && bucket + 1 < times.buckets.size();
+       bound = bound * 2) {
+    ++bucket;
+  }
+  ++times.buckets[bucket];
+  times.sum = times.sum + took;
+}
+
 }  // namespace
 
 bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
@@ -19,6 +30,8 @@ bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests
   if (work_.has_value()) {
     work_->Resume(slice_.left());
   } else {
+    began_ = node.now();
+    expired_leases_ = machine.store().counts().expired_leases;
     const raft::Entry& entry = node.log().At(machine.applied_index().Next());
     work_.emplace(loads_, machine.store().history(), Revision(),
                   kv::Work::Limits{.slice = slice_.left(), .load_bytes = load_bytes_});
@@ -30,11 +43,18 @@ bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests
     work_->RequestValues();
   }
   slice_.Use(work_->TakeEffort());
+  if (task_.is_done() && node.role() == raft::Role::kLeader) {
+    counts_->leases_expired_as_leader += machine.store().counts().expired_leases - expired_leases_;
+  }
   return task_.is_done();
 }
 
 std::optional<kv::CommandResult> Applier::TakeResult() {
   std::optional<kv::CommandResult> result = task_.Take();
+  const Duration took = last_slice_ - began_;
+  const bool has_failed = result && std::holds_alternative<kv::CommandError>(*result);
+  AddApplyTime(took, has_failed ? counts_->failed_entries : counts_->succeeded_entries);
+  counts_->slow_entries += took >= kSlowApply ? 1 : 0;
   Abandon();
   return result;
 }

@@ -11,6 +11,7 @@
 #include "core/kv/machine/machine.h"
 #include "core/kv/mvcc/task.h"
 #include "core/raft/node.h"
+#include "core/replica.h"
 #include "core/replica/requests.h"
 #include "core/replica/value_loads.h"
 
@@ -18,9 +19,10 @@ namespace lockstep {
 
 class Applier {
  public:
-  // `load_bytes` is the approximate size of one load from disk. `loads` must outlive this.
-  Applier(std::uint64_t slice_units, std::uint64_t load_bytes, ValueLoads* loads)
-      : slice_(slice_units), load_bytes_(load_bytes), loads_(loads) {}
+  // `load_bytes` is the approximate size of one load from disk. `loads` and `counts` must outlive this.
+  Applier(std::uint64_t slice_units, std::uint64_t load_bytes, ValueLoads* loads,
+          ReplicaCounts* counts)
+      : slice_(slice_units), load_bytes_(load_bytes), loads_(loads), counts_(counts) {}
 
   // Starts or resumes the machine's next entry. Returns true if the entry is complete; TakeResult() must follow.
   // REQUIRES: the entry is committed and durable here; slice().left() > 0; !is_loading().
@@ -43,6 +45,10 @@ class Applier {
   Instant last_slice_;
   std::uint64_t load_bytes_;
   ValueLoads* loads_;
+  ReplicaCounts* counts_;
+  // As of the start of the entry in progress.
+  Instant began_;
+  std::uint64_t expired_leases_ = 0;
   std::optional<ValueLoads::Work> work_;
   kv::Task<std::optional<kv::CommandResult>> task_;
   Index prefetched_;  // the last entry whose values were requested

@@ -57,7 +57,11 @@ void DigestExchange::AttachDigests(std::vector<raft::Message>& messages, const r
     agreed_ = {};
   }
   if (node.role() == raft::Role::kLeader) {
-    disputed_ = checker_.Disputed(agreed_.index, node.membership().membership);
+    // A new leader has no reports yet, so an earlier dispute lasts until a quorum has agreed.
+    const Index found = checker_.Disputed(agreed_.index, node.membership().membership);
+    if (found != Index() || disputed_ <= agreed_.index || node.peers().empty()) {
+      disputed_ = found;
+    }
   }
   for (raft::Message& message : messages) {
     if (auto* append = std::get_if<raft::AppendEntries>(&message.body)) {

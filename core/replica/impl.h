@@ -50,7 +50,7 @@ class Replica::Impl {
         node_(std::move(node)),
         machine_(std::move(machine)),
         reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
-        applier_(config.slice_units, config.load_bytes, &loads_),
+        applier_(config.slice_units, config.load_bytes, &loads_, &counts_),
         maintenance_(config, random.Child(kScrubStream).Next(), node_.now()),
         leases_(config.bounds.renewal_window, random.Child(kLeaseStream).Next()),
         reads_(config.read_bytes_max, config.read_and_index_bytes_max,
@@ -300,6 +300,7 @@ class Replica::Impl {
     return machine_.store().leases().bytes() + FragmentedBytes() + machine_.session_reply_bytes() +
            watches_.bytes() + machine_.standby().staged_bytes();
   }
+  IndexParts DivideIndex() const;
   // The program's part of the limit covers some fragmentation.
   std::uint64_t FragmentedBytes() const {
     const std::uint64_t bytes =
@@ -407,7 +408,11 @@ class Replica::Impl {
   }
   // A conflict means that the leader's log has another history, which Raft rules out unless members have lost data.
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
-  bool MayStartWatches() const { return MayServeLocalState() && !machine_.is_unloaded(); }
+  // Whether the members' data differs, and no majority says which is right.
+  bool IsDisputed() const { return digests_.disputed() != Index(); }
+  bool MayStartWatches() const {
+    return MayServeLocalState() && !IsDisputed() && !machine_.is_unloaded();
+  }
 
   // Whether this node leads, and committed entries may be missing from its applied state.
   bool LeadsWithStaleState() const {
@@ -538,6 +543,8 @@ class Replica::Impl {
   DiskReserve reserve_;
   std::optional<DiskSpace> disk_;
 
+  ReplicaCounts counts_;
+  Instant heartbeat_due_ = Instant::Never();  // while this node leads
   ValueLoads loads_;
   Applier applier_;
   ApplyMarks before_entry_;

@@ -49,6 +49,25 @@ bool WritesKeys(const Request& request) {
                                   standby->action == kv::StandbyCommand::Action::kStage;
 }
 
+// Whether a command is executed although the members' data differs. An operator must be able to log in, and a dispute
+// that a majority settles a moment later must not cost a client its lease.
+template <class Command>
+bool IsExecutedInDispute(const Command& command) {
+  return std::holds_alternative<kv::LogIn>(command) ||
+         std::holds_alternative<kv::RenewToken>(command) ||
+         std::holds_alternative<kv::SetAlarm>(command) ||
+         std::holds_alternative<kv::RenewLease>(command) ||
+         std::holds_alternative<kv::CloseSession>(command);
+}
+
+// The operator also needs to be authorized, and to remove the member that is wrong.
+bool IsServedInDispute(const Request& request) {
+  const auto* read = std::get_if<Read>(&request.body);
+  return (read != nullptr && read->auth.has_value()) || IsExecutedInDispute(request.body) ||
+         std::holds_alternative<raft::MembershipChange>(request.body) ||
+         std::holds_alternative<TransferLeadership>(request.body);
+}
+
 // Cheap filters that return false for nearly all transactions.
 bool MaySort(const kv::TransactionView& transaction) {
   return !transaction.nested.empty() ||
@@ -126,7 +145,12 @@ void Replica::Impl::Submit(Request&& request, Instant now) {
 
 // A read barrier holds a request until a linearizable read could be served. It then returns here with `is_confirmed`.
 void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirmed) {
-  if (const auto* read = std::get_if<Read>(&request.body)) {
+  if (IsDisputed() && !IsServedInDispute(request)) {
+    requests_.Respond(request.id, Refusal{.kind = RefusalKind::kNotLeader,
+                                          .leader = {},
+                                          .text = kDataInconsistent,
+                                          .is_state_unconfirmed = true});
+  } else if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
     const bool is_behind =
         machine_.auth().IsNewer(request.credentials, applied()) &&
@@ -281,6 +305,10 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, c
   };
   if (node_.role() != raft::Role::kLeader) {
     return NotLeaderRefusal(node_.leader());
+  }
+  if (IsDisputed() &&
+      !IsExecutedInDispute(command)) {  // forwarded by a member that does not refuse it yet
+    return refuse(RefusalKind::kNotReady, kDataInconsistent);
   }
   const auto* transact = std::get_if<kv::TransactView>(&command);
   if (IsLogFull() && (transact != nullptr || std::holds_alternative<kv::GrantLease>(command) ||

@@ -94,6 +94,7 @@ void Replica::Impl::ReleaseMachine() {
 
 void Replica::Impl::ReplaceMachine(kv::Machine machine) {
   ReleaseMachine();
+  machine.SetCounts(machine_.store().counts());
   machine_ = std::move(machine);
   ConfigureMachine();
   watches_.Installed(machine_);

@@ -76,6 +76,13 @@ Effects Replica::Impl::TakeEffects() {
     ReleaseForwards();  // a leader that is removed steps down in that call
     ProceedWithLeases();
   }
+  const bool leads = node_.role() == raft::Role::kLeader;
+  if (leads && node_.now() > heartbeat_due_ &&
+      node_.now() - heartbeat_due_ > config_.raft.heartbeat_interval) {
+    counts_.late_heartbeats += node_.peers().size();
+  }
+  heartbeat_due_ = leads ? from_node.deadline : Instant::Never();
+  counts_.failed_read_indexes += from_node.refused_reads.empty() ? 0 : 1;
   reads_.HandleReadIndexes(from_node, node_.leader(), requests_);
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   if (from_node.transfer_ended) {
@@ -156,6 +163,25 @@ Effects Replica::Impl::TakeEffects() {
   return effects;
 }
 
+IndexParts Replica::Impl::DivideIndex() const {
+  const kv::History& history = machine_.store().history();
+  const std::uint64_t keys = history.size();
+  const std::uint64_t past = history.version_count() - keys;
+  const std::uint64_t live_names =
+      keys == 0 ? 0 : keys * kv::Key::AllocatedBytes(history.live_key_bytes() / keys);
+  const std::uint64_t deleted_names =
+      history.key_bytes() - std::min<std::uint64_t>(history.key_bytes(), live_names);
+  IndexParts parts;
+  parts.history = past == 0 ? 0
+                            : std::min<std::uint64_t>(
+                                  history.bytes(), past * kv::Version::kPutBytes + deleted_names);
+  parts.keys = history.reserved_bytes() - parts.history;
+  parts.leases = machine_.store().leases().bytes();
+  parts.watches = watches_.bytes();
+  parts.other = BytesBesideHistory() - parts.leases - parts.watches;
+  return parts;
+}
+
 Status Replica::Impl::GetStatus(Instant now) const {
   Status status = StatusOf(node_, now);
   status.checkpoint_index = checkpoints_.stored();
@@ -171,6 +197,13 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.standby = machine_.standby().state();
   status.data_bytes = machine_.store().history().live_bytes();
   status.index_bytes = IndexBytes();
+  status.index_parts = DivideIndex();
+  status.leases = machine_.store().leases().size();
+  status.unsynced_watches = watches_.unsynced_count();
+  status.compacted = machine_.store().history().compacted();
+  status.is_installing_snapshot = node_.installing();
+  status.counts = counts_;
+  status.counts.operations = machine_.store().counts();
   status.cache_bytes = machine_.cache().bytes();
   status.loaded_values = loads_.loaded_values();
   status.is_replaying = !replay_.is_done();
@@ -183,7 +216,7 @@ Status Replica::Impl::GetStatus(Instant now) const {
   }
   if (node_.ConflictsWithLeader()) {
     status.inconsistency = "this member's log contradicts that of its leader";
-  } else if (digests_.disputed() != Index()) {
+  } else if (IsDisputed()) {
     status.inconsistency = "the members' digests differ at index " +
                            std::to_string(digests_.disputed().value) + ", and none has a majority";
   }

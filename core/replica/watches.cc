@@ -354,6 +354,7 @@ void Watches::AdmitWaiting() {
 // ---- Events
 
 void Watches::AddToIndex(Watch& watch) {
+  ++synced_count_;
   watch.state = Watch::State::kSynced;
   awaiting_values_.erase(watch.number);
   const kv::KeyRange& keys = watch.request.keys;
@@ -365,6 +366,7 @@ void Watches::AddToIndex(Watch& watch) {
 }
 
 void Watches::RemoveFromIndex(Watch& watch) {
+  --synced_count_;
   const kv::KeyRange& keys = watch.request.keys;
   if (keys.end.empty()) {
     by_key_.erase({keys.key, watch.number});

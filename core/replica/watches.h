@@ -70,6 +70,7 @@ class Watches {
   // Whether a watch waits only because other streams have not delivered their large responses.
   bool has_starved_watch() const;
   std::size_t size() const { return watches_.size(); }
+  std::size_t unsynced_count() const { return watches_.size() - synced_count_; }
   // The memory of the watches and of their index of the history, without their events.
   std::uint64_t bytes() const { return bytes_ + change_index_.bytes(); }
   std::size_t stream_count() const;
@@ -177,6 +178,7 @@ class Watches {
   // The synced watches, by key and by range. Their requests hold the keys.
   std::map<std::pair<std::string_view, std::uint64_t>, Watch*> by_key_;
   kv::RangeIndex<Watch> by_range_;
+  std::size_t synced_count_ = 0;
   Revision synced_revision_;  // all synced watches have sent the events up to here
 
   // False while the cluster version is below raft::kRulesWithHistory. All watches then stay unsynced and get no events.

@@ -73,7 +73,8 @@ settings_dep = declare_dependency(link_with : settings_lib, dependencies : setti
 
 # HTTP/1.1, JSON, health checks and metrics, which `lockstep-sim serve` uses too.
 http_src = files('http/gateway.cc', 'http/http_server.cc', 'http/json_writer.cc', 'http/page_renderer.cc',
-  'http/websocket.cc', 'observe/etcd_metrics.cc', 'observe/health_metrics.cc', 'observe/health_pages.cc',
+  'http/websocket.cc', 'observe/etcd_metrics.cc', 'observe/etcd_snapshot_metrics.cc',
+  'observe/health_metrics.cc', 'observe/health_pages.cc',
   'observe/metrics.cc', 'os/process_stats.cc')
 http_deps = [node_services_dep, server_driver_dep, rpc_dep, dependency('libmicrohttpd'),
   dependency('prometheus-cpp-core'), cpp.find_library('wslay')]
@@ -93,9 +94,11 @@ server_src = files(
   'daemon/node.cc',
   'daemon/replica_runtime.cc',
   'observe/audit_log.cc',
+  'observe/clock_watch.cc',
   'observe/diagnostics_rpc.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
+  'observe/stall_probe.cc',
   'observe/status_page.cc',
   'os/line_writer.cc',
   'os/cgroup.cc',

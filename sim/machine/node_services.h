@@ -77,8 +77,8 @@ class NodeServices final : private server::RequestMetrics {
     Export(&RequestMetrics::CountRequest, method, code, took);
   }
   void CountRead(ReadPath path) override { Export(&RequestMetrics::CountRead, path); }
-  void CountOperations(const server::ReplyResult& reply) override {
-    Export(&RequestMetrics::CountOperations, reply);
+  void CountPhases(const server::RequestRecord& request) override {
+    Export(&RequestMetrics::CountPhases, request);
   }
   void AddWatches(std::int64_t number) override {
     watches_ += number;

@@ -3,15 +3,15 @@ e2e_workload = executable('workload', 'workload.cc', include_directories : root_
 
 # The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
 python_tests = {
-  'api' : ['backpressure', 'client threads', 'etcd wire', 'grpc clients', 'http clients', 'json clients', 'kv limits',
-    'large data', 'large reads', 'reads', 'slow clients', 'status page'],
+  'api' : ['backpressure', 'client threads', 'etcd metrics', 'etcd wire', 'grpc clients', 'http clients',
+    'json clients', 'kv limits', 'large data', 'large reads', 'reads', 'slow clients', 'status page'],
   'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'scheduled backups',
     'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'disk faults', 'failures', 'full disk', 'members',
     'moved cluster', 'repair', 'restarts', 'snapshot', 'soak', 'stalled member', 'two clusters', 'value files',
     'discovery', 'idle', 'links', 'standby', 'standby etcd'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl cert', 'ctl import', 'ctl lock', 'doctor',
-    'health', 'inspect', 'next steps', 'programs', 'text'],
+    'causes', 'health', 'inspect', 'next steps', 'programs', 'text'],
   'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'copy protection',

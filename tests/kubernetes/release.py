@@ -60,7 +60,7 @@ class Release(Namespace):
         return member['node_id']
 
     def leader(self):
-        leader = wait('a leader', lambda: self.ctl(self.pods()[0], 'status')['nodes'][0].get('leader_id'))
+        leader = wait('a leader', lambda: self.ctl(self.pods()[0], 'status || true')['nodes'][0].get('leader_id'))
         return next(pod for pod in self.pods() if self.node_id(pod) == leader)
 
     def on_change(self, pod, was_ready):

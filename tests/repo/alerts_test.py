@@ -45,6 +45,9 @@ CASES = {
                        ['member_lagging[peer=2]=0', 'member_lagging[peer=2]=1~0']),
     'slow-disk': (['log_sync_median_seconds=0.1'], ['log_sync_median_seconds=0.099', 'log_sync_median_seconds=1~0']),
     'disk-stalled': (['log_sync_in_flight_seconds=5~0'], ['log_sync_in_flight_seconds=4.9']),
+    'member-starved': (['stalled_ratio=0.5'], ['stalled_ratio=0.49', 'stalled_ratio=0.9~0']),
+    'failed-logins': (['recent_failed_logins=5'], ['recent_failed_logins=4', 'recent_failed_logins=99~0']),
+    'wrong-clock': (['clock_offset_seconds=1', 'clock_offset_seconds=-600'], ['clock_offset_seconds=-0.9']),
     'disk-filling': ([SPACE('data-dir', 99), SPACE('wal-dir', 0)], [SPACE('data-dir', 100), SPACE('quota', 0)]),
     'no-snapshot-space': ([f"{LEADER} | {SPACE('data-dir', 499)}"],
                           [f"{LEADER} | {SPACE('data-dir', 500)}", f"{DATA} {SPACE('data-dir', 0)}"]),
@@ -121,6 +124,8 @@ def test_thresholds_match_doctor():
     source = (ROOT / 'server/node/base/health_rules.h').read_text().replace("'", '')
     for constant, finding, pattern in (('kSlowLogSync', 'slow-disk', r'>= (\S+)'),
                                        ('kStalledLogSync', 'disk-stalled', r'>= (\S+)'),
+                                       ('kManyFailedLogins', 'failed-logins', r'>= (\S+)'),
+                                       ('kWrongClock', 'wrong-clock', r'>= (\S+)'),
                                        ('kBackupOverdueAfterIntervals', 'backup-overdue', r'(\S+) \*')):
         (unit, number), = re.findall(rf'{constant} = (Milliseconds\(|Seconds\(|)(\d+)', source)
         in_rule = {float(each) for each in re.findall(pattern, packaged_rules()[finding]['expr'])}

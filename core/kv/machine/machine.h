@@ -103,6 +103,7 @@ class Machine {
     return store_.Read(transaction);
   }
   const Store& store() const { return store_; }
+  void SetCounts(const OperationCounts& counts) { store_.SetCounts(counts); }
   const Auth& auth() const { return auth_; }
   const Standby& standby() const { return standby_; }
   // False while the revision must not change without a command of the operator or of the standby.

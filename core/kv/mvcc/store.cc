@@ -61,6 +61,21 @@ constexpr std::uint64_t kChangeUnits = 3;
 // How far a range delete looks ahead. Neighboring keys have distant buckets, so each would miss the CPU cache.
 constexpr std::size_t kPrefetchedDeletes = 8;
 
+// Returns whether the operation counts. A read is executed only for a client that awaits its result.
+bool CountOperation(OperationView::Kind kind, bool is_awaited, OperationCounts& counts) {
+  using enum OperationView::Kind;
+  if (kind == kPut) {
+    ++counts.puts;
+  } else if (kind == kDelete || kind == kDeleteRange) {
+    ++counts.deletes;
+  } else if (kind != kNested && is_awaited) {
+    ++counts.ranges;
+  } else {
+    return false;
+  }
+  return true;
+}
+
 KeyRange RangeOf(const OperationView& operation) {
   return {std::string(operation.key), std::string(operation.end)};
 }
@@ -357,6 +372,7 @@ Task<std::optional<CommandError>> Store::Execute(const TransactionView& transact
   Execution execution{work, path.begin(), BeginChanges(), before};
   co_await ExecuteBranch(transaction, execution, result, mode.wants_results);
   if (execution.changes.count > 0) revision_ = execution.changes.revision;
+  counts_.transactions += execution.operations > 1 ? 1 : 0;
   co_await work.Load();
   co_return std::nullopt;
 }
@@ -371,6 +387,7 @@ TransactionResult Store::Execute(const TransactionView& transaction, bool wants_
 Task<> Store::ExecuteBranch(const TransactionView& transaction, Execution& execution,
                             TransactionResult* result, bool wants_results) {
   const bool succeeded = *execution.path++;
+  counts_.ranges += transaction.conditions.size();
   const auto& branch = succeeded ? transaction.then : transaction.otherwise;
   if (wants_results) result->results.reserve(branch.size());
   for (const OperationView& operation : branch) {
@@ -389,6 +406,7 @@ Task<> Store::ExecuteBranch(const TransactionView& transaction, Execution& execu
 Task<> Store::Execute(const OperationView& operation, const TransactionView& transaction,
                       Execution& execution, OperationResult* result) {
   Work& work = execution.work;
+  execution.operations += CountOperation(operation.kind, result != nullptr, counts_) ? 1 : 0;
   switch (operation.kind) {
     case OperationView::Kind::kGet:
       if (result != nullptr) Find(operation.key, work, &result->emplace<GetResult>().found);
@@ -520,6 +538,7 @@ CommandResult Store::Execute(const Compact& command) {
 CommandResult Store::Execute(const GrantLease& command, Index number, ClusterTime now) {
   const std::optional<LeaseId> lease = leases_.Grant(number, command, now);
   if (!lease.has_value()) return CommandError::kLeaseExists;
+  ++counts_.granted_leases;
   return LeaseGranted{*lease, command.time_to_live, revision_};
 }
 
@@ -549,7 +568,9 @@ Task<CommandResult> Store::Execute(const ExpireLeases& command, ClusterTime now,
     co_await work.Pause();
     work.CountItem();
     const LeaseRow* const row = leases_.Find(lease);
-    if (row != nullptr && Leases::ExpiryOf(*row).at <= now) co_await End(lease, work);
+    if (row == nullptr || Leases::ExpiryOf(*row).at > now) continue;
+    ++counts_.expired_leases;
+    co_await End(lease, work);
   }
   co_return LeaseRevoked{revision_};
 }
@@ -558,6 +579,7 @@ Task<> Store::EndLeases(ClusterTime now, Work& work) {
   while (const std::optional<LeaseId> lease = leases_.FirstExpired(now)) {
     co_await work.Pause();
     work.CountItem();
+    ++counts_.expired_leases;
     co_await End(*lease, work);
   }
   co_return {};
@@ -571,8 +593,10 @@ Task<> Store::End(LeaseId lease, Work& work) {
     work.Spend(kChangeUnits);
     const std::string key(*leases_.KeysOf(lease).begin());
     Delete(*history_.Find(key), {key}, changes);
+    ++counts_.deletes;
   }
   if (changes.count > 0) revision_ = changes.revision;
+  ++counts_.ended_leases;
   leases_.Erase(lease);
   co_return {};
 }

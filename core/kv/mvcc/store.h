@@ -27,6 +27,7 @@
 #include "core/kv/mvcc/leases.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/work.h"
+#include "core/kv/operation_counts.h"
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
 
@@ -133,6 +134,9 @@ class Store {
   Revision revision() const { return revision_; }
   // Total size of the values that puts have copied from a previous version since construction. No log entry has them.
   std::uint64_t kept_value_bytes() const { return kept_value_bytes_; }
+  const OperationCounts& counts() const { return counts_; }
+  // Continues the counts of the store that this one replaces.
+  void SetCounts(const OperationCounts& counts) { counts_ = counts; }
   std::uint64_t digest() const;  // sum of DigestOf() over all rows
   std::size_t size() const { return history_.size(); }
 
@@ -163,6 +167,7 @@ class Store {
     Path::const_iterator path;
     Changes changes;
     Revision before;  // of the store
+    std::uint64_t operations = 0;
   };
 
   Changes BeginChanges() const;
@@ -193,6 +198,7 @@ class Store {
   std::uint32_t rules_ = 1;
   Revision revision_ = {1};
   std::uint64_t kept_value_bytes_ = 0;
+  OperationCounts counts_;
   History history_;
   std::uint64_t reply_bytes_max_ = kReplyBytesMax;
   Leases leases_;

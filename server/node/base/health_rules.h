@@ -20,6 +20,9 @@ inline constexpr Duration kStalledLogSync = Seconds(5);
 inline constexpr Duration kCertificateWarning = Seconds(2'592'000);  // 30 days
 inline constexpr int kBackupOverdueAfterIntervals = 2;
 inline constexpr Duration kStandbyLag = Seconds(30);
+inline constexpr std::uint32_t kStarvedPercent = 50;
+inline constexpr std::uint64_t kManyFailedLogins = 5;
+inline constexpr Duration kWrongClock = Seconds(1);
 
 // In all releases, the entry of StatusResponse.troubles that reports a missing leader has this prefix.
 inline constexpr char kNoLeaderPrefix[] = "no leader: ";

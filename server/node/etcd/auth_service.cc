@@ -157,6 +157,10 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(UnaryCall& call,
     }
     response = TryToAuthenticate(call, request);
   }
+  RequestTrace& trace = call.trace.value();
+  trace.user = request.name().substr(0, kLabelBytesMax);
+  trace.is_failed_login = response.status() == Error(kv::CommandError::kAuthFailed) ||
+                          response.status().message() == kNoPassword;
   return response;
 }
 

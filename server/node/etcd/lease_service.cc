@@ -36,6 +36,15 @@ absl::Status ServeGrant(CallPtr& call, const pb::LeaseGrantRequest& request, std
     const auto& granted = ResultOf<kv::LeaseGranted>(*done.reply);
     response->set_id(ToInt(granted.lease));
     response->set_ttl(SecondsOf(granted.time_to_live));
+    Dispatcher& dispatcher = *done.node.dispatcher;
+    if (done.trace && dispatcher.lease_holders().Add(granted.lease, *done.trace)) {
+      dispatcher.Inspect(
+          [&dispatcher](const Replica* replica) {
+            dispatcher.lease_holders().PruneBy(replica);
+            return false;
+          },
+          Duration());
+    }
   };
   return Submit(call,
                 kv::GrantLease{LeaseIdOf(request.id()), Seconds(std::max(request.ttl(), ttl_min))},
@@ -149,6 +158,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
                         ReplyResult&& reply, const MemoryHold&) mutable {
       renewal->reply = std::move(reply);
       service->run_([service, stream, replied = std::move(renewal)] {
+        replied->trace->has_failed = ErrorOf(*replied->reply).has_value();
         replied->trace->Finish(service->node_.Now());
         if (KeepAlive* const open = service->streams_.Find(stream)) {
           open->OnReply(replied);

@@ -132,6 +132,7 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
   calls_.Submit(
       std::move(body), RefreshCredentials(), ClientIdOf(client_.peer()),
       [calls = &calls_, on_reply, trace = trace_](ReplyResult reply, MemoryHold hold) {
+        trace->has_failed = ErrorOf(reply).has_value();
         // std::function requires copyable captures.
         calls->run_([on_reply, reply = std::move(reply),
                      held = std::make_shared<MemoryHold>(std::move(hold))]() mutable {

@@ -17,6 +17,8 @@ inline void AddActivity(const v1::Activity& row, v1::Activity* sum) {
   sum->set_duration_ns(sum->duration_ns() + row.duration_ns());
   sum->set_slow_requests(sum->slow_requests() + row.slow_requests());
   sum->set_watches(sum->watches() + row.watches());
+  sum->set_errors(sum->errors() + row.errors());
+  sum->set_failed_logins(sum->failed_logins() + row.failed_logins());
 }
 
 // Ranks rows by their bytes, with 1 KiB for each request and each open watch.

@@ -206,6 +206,13 @@ void AddSpace(const ReplicaConfig& core, const Status& status, v1::StatusRespons
   if (core.index_bytes_max != 0) {
     add("memory", core.index_bytes_max, status.index_bytes, core.index_bytes_max / 10);
   }
+  v1::IndexUsage& index = *response->mutable_index();
+  index.set_key_bytes(status.index_parts.keys);
+  index.set_history_bytes(status.index_parts.history);
+  index.set_lease_bytes(status.index_parts.leases);
+  index.set_watch_bytes(status.index_parts.watches);
+  index.set_other_bytes(status.index_parts.other);
+  response->set_leases(status.leases);
 }
 
 // The base64 text of each certificate in a PEM file; none if the file cannot be read.
@@ -335,6 +342,10 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_election_timeout_ns(settings.core.raft.election_timeout.ns);
   response.set_log_sync_median_ns(node.dispatcher->log_syncs().Median(now).ns);
   response.set_log_sync_in_flight_ns(node.dispatcher->log_syncs().InFlight(now).ns);
+  response.set_stalled_percent(node.dispatcher->host_health().stalled_percent);
+  response.set_failed_logins(node.dispatcher->activity().FailedLogins(now));
+  response.set_unix_time_ns(node.environment->UnixTime().ns);
+  response.set_clock_offset_ns(node.dispatcher->host_health().clock_offset_ns);
   AddSharedSettings(settings, &response);
   AddSpace(settings.core, status, &response);
   *response.mutable_database_size() = DescribeDatabase(node, status);

@@ -60,13 +60,27 @@ absl::Status ServeUsage(CallPtr& call) {
   return absl::OkStatus();
 }
 
+void RespondWithActivity(UnaryCall& call) {
+  v1::ActivityResponse response;
+  response.set_node_id(call.node.settings->node_id.value);
+  call.node.dispatcher->activity().Describe(call.node.Now(), &response);
+  call.node.dispatcher->lease_holders().Describe(&response);
+  call.Succeed(response);
+}
+
 absl::Status ServeActivity(CallPtr& call) {
-  ReturnCall(call, [](UnaryCall& done) {
-    v1::ActivityResponse response;
-    response.set_node_id(done.node.settings->node_id.value);
-    done.node.dispatcher->activity().Describe(done.node.Now(), &response);
-    done.Succeed(response);
-  });
+  Dispatcher& dispatcher = *call->node.dispatcher;
+  if (dispatcher.lease_holders().empty()) {
+    ReturnCall(call, &RespondWithActivity);
+    return absl::OkStatus();
+  }
+  dispatcher.Inspect(
+      [&dispatcher, waiting = std::make_shared<CallPtr>(std::move(call))](const Replica* replica) {
+        dispatcher.lease_holders().PruneBy(replica);
+        ReturnCall(*waiting, &RespondWithActivity);
+        return false;
+      },
+      Duration());
   return absl::OkStatus();
 }
 

@@ -72,6 +72,8 @@ struct CallCounts {
 
   std::atomic<std::uint64_t> begun = 0;
   std::array<std::atomic<std::uint64_t>, kCodes> ended = {};  // by status code
+  // If set, which must happen before the first call, each call holds its result until it ends.
+  std::function<std::shared_ptr<void>()> start_timer = nullptr;
 };
 
 // Counts a call as begun on construction, and as ended on destruction.
@@ -79,6 +81,9 @@ class CountedCall {
  public:
   explicit CountedCall(std::shared_ptr<CallCounts> counts) : counts_(std::move(counts)) {
     ++counts_->begun;
+    if (counts_->start_timer) {
+      timer_ = counts_->start_timer();
+    }
   }
   ~CountedCall() {
     if (counts_ != nullptr) {
@@ -95,6 +100,7 @@ class CountedCall {
 
  private:
   std::shared_ptr<CallCounts> counts_;
+  std::shared_ptr<void> timer_;
   // If End() is never called, the client has canceled.
   std::size_t code_ = static_cast<std::size_t>(absl::StatusCode::kCancelled);
 };

@@ -54,15 +54,8 @@ void AddRequest(const RequestRecord& request, bool is_slow, v1::Activity& counts
   counts.set_sent_bytes(counts.sent_bytes() + request.sent_bytes);
   counts.set_duration_ns(counts.duration_ns() + request.duration().ns);
   counts.set_slow_requests(counts.slow_requests() + (is_slow ? 1 : 0));
-}
-
-void SetClient(std::string_view peer, std::string_view user, v1::Activity& row) {
-  const std::string address = ReadablePeer(peer);
-  const std::size_t colon = address.rfind(':');
-  std::uint32_t port = 0;
-  row.set_host(address.substr(0, colon));
-  row.set_port(absl::SimpleAtoi(address.substr(colon + 1), &port) ? port : 0);
-  row.set_user(std::string(user));
+  counts.set_errors(counts.errors() + (request.has_failed ? 1 : 0));
+  counts.set_failed_logins(counts.failed_logins() + (request.is_failed_login ? 1 : 0));
 }
 
 // The rows of one kind, host and user.
@@ -109,6 +102,15 @@ std::string ReadablePeer(std::string_view peer) {
   return absl::StrReplaceAll(std::string(peer), {{"ipv4:", ""}, {"ipv6:%5B", "["}, {"%5D", "]"}});
 }
 
+void SetActivityClient(std::string_view peer, std::string_view user, v1::Activity& row) {
+  const std::string address = ReadablePeer(peer);
+  const std::size_t colon = address.rfind(':');
+  std::uint32_t port = 0;
+  row.set_host(address.substr(0, colon));
+  row.set_port(absl::SimpleAtoi(address.substr(colon + 1), &port) ? port : 0);
+  row.set_user(std::string(user));
+}
+
 std::uint64_t ActivityTable::Hash::operator()(std::string_view key) const {
   return kv::History::HashOf(key);
 }
@@ -125,6 +127,8 @@ void ActivityTable::AdvanceWindow(Instant now) {
   const bool is_recent = now < began_ + kWindow * 2;
   began_ = is_recent ? began_ + kWindow : now;
   previous_began_ = began_ + kWindow * -1;
+  previous_failed_logins_ = is_recent ? failed_logins_ : 0;
+  failed_logins_ = 0;
   previous_.clear();
   filter_.reset();
   last_ = nullptr;
@@ -189,6 +193,7 @@ void ActivityTable::Count(const RequestRecord& request, bool is_slow, Instant no
   const net::MonitorLock lock(*monitor_);
   AdvanceWindow(now);
   AddRequest(request, is_slow, RowFor(request).counts);
+  failed_logins_ += request.is_failed_login ? 1 : 0;
   if (is_slow) {
     constexpr std::size_t kSlowRequestsKept = 16;
     slow_.push_front(request);
@@ -225,6 +230,12 @@ std::uint64_t ActivityTable::watches() const {
   return sum;
 }
 
+std::uint64_t ActivityTable::FailedLogins(Instant now) {
+  const net::MonitorLock lock(*monitor_);
+  AdvanceWindow(now);
+  return previous_failed_logins_ + failed_logins_;
+}
+
 void ActivityTable::Describe(Instant now, v1::ActivityResponse* response) {
   std::vector<Row> rows;
   std::deque<RequestRecord> slow;
@@ -244,7 +255,7 @@ void ActivityTable::Describe(Instant now, v1::ActivityResponse* response) {
     const std::string_view client = row.key().substr(0, row.key_offset);
     if (row.peer != nullptr) {
       const std::size_t user = client.find(' ') + 1;
-      SetClient(*row.peer, client.substr(user, client.size() - user - 1), row.counts);
+      SetActivityClient(*row.peer, client.substr(user, client.size() - user - 1), row.counts);
     }
     row.counts.set_operation(kRequestKindNames[row.kind()]);
     row.counts.set_prefix(row.id.substr(row.key_offset));
@@ -259,7 +270,7 @@ void ActivityTable::Describe(Instant now, v1::ActivityResponse* response) {
   for (const RequestRecord& request : slow) {
     v1::SlowRequest& added = *response->add_slow_requests();
     v1::Activity& row = *added.mutable_request();
-    SetClient(*request.peer, request.user, row);
+    SetActivityClient(*request.peer, request.user, row);
     row.set_operation(kRequestKindNames[static_cast<std::size_t>(request.kind)]);
     row.set_prefix(request.key);
     AddRequest(request, /*is_slow=*/true, row);

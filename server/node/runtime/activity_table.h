@@ -22,13 +22,16 @@
 #include "server/node/runtime/request_trace.h"
 
 namespace lockstep::v1 {
+class Activity;
 class ActivityResponse;
-}
+}  // namespace lockstep::v1
 
 namespace lockstep::server {
 
 // Converts an rpc::Call::peer to "10.0.0.1:40000" or "[::1]:40000".
 std::string ReadablePeer(std::string_view peer);
+// Sets the host, the port and the user of `row`.
+void SetActivityClient(std::string_view peer, std::string_view user, v1::Activity& row);
 
 // Thread-safe.
 class ActivityTable {
@@ -48,6 +51,8 @@ class ActivityTable {
   void CountEvents(Row* watch, std::uint64_t bytes, Instant now);
   void CloseWatch(Row* watch);
   std::uint64_t watches() const;
+  // Counts the current and the previous window.
+  std::uint64_t FailedLogins(Instant now);
 
   // Reports the current and the previous window. A key or prefix with less than a twentieth of its client's load of
   // that kind is added to the next shorter prefix.
@@ -67,6 +72,8 @@ class ActivityTable {
   const std::unique_ptr<net::Monitor> monitor_;
   Instant began_ ABSL_GUARDED_BY(monitor_);
   Instant previous_began_ ABSL_GUARDED_BY(monitor_);
+  std::uint64_t failed_logins_ ABSL_GUARDED_BY(monitor_) = 0;
+  std::uint64_t previous_failed_logins_ ABSL_GUARDED_BY(monitor_) = 0;
   std::list<Row> rows_ ABSL_GUARDED_BY(monitor_);
   std::vector<Row> previous_ ABSL_GUARDED_BY(monitor_);
   kv::KeyIndex<Row*, Hash> index_ ABSL_GUARDED_BY(monitor_);

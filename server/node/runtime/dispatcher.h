@@ -27,6 +27,7 @@
 #include "server/node/base/cancel_token.h"
 #include "server/node/runtime/activity_table.h"
 #include "server/node/runtime/defragmenter.h"
+#include "server/node/runtime/lease_holders.h"
 #include "server/node/runtime/polling_task.h"
 #include "server/node/runtime/standby_progress.h"
 #include "server/node/runtime/sync_times.h"
@@ -97,6 +98,12 @@ struct AdmissionCounts {
   std::uint64_t response_bytes = 0;     // in responses that clients have not read
   std::uint64_t responses_refused = 0;  // total dropped because the response budget was exhausted
   std::uint64_t refused = 0;            // total requests that overflowed the queue or expired in it
+};
+
+// What lockstepd has measured about its machine. The fields are those of v1::StatusResponse.
+struct HostHealth {
+  std::atomic<std::uint32_t> stalled_percent = 0;
+  std::atomic<std::int64_t> clock_offset_ns = 0;
 };
 
 class RequestScheduler;
@@ -217,6 +224,8 @@ class Dispatcher {
   // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }
   ActivityTable& activity() { return activity_; }
+  LeaseHolders& lease_holders() { return lease_holders_; }
+  HostHealth& host_health() { return host_health_; }
   // Signals that the replica's status may have changed, other than by a heartbeat. It is repeated while entries or
   // checkpoints are in flight, since the status then also depends on the time.
   ChangeSignal& changes() { return changes_; }
@@ -339,6 +348,8 @@ class Dispatcher {
   MemoryLedger& memory_;
   SyncTimes log_syncs_{environment_};
   ActivityTable activity_{environment_};
+  LeaseHolders lease_holders_{environment_};
+  HostHealth host_health_;
   ChangeSignal changes_{environment_};
   ChangeSignal standby_changes_{environment_};
   StandbyProgress standby_progress_{environment_};

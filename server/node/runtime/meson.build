@@ -4,6 +4,7 @@ node_runtime_src = files(
   'diagnostics.cc',
   'dispatcher.cc',
   'health_monitor.cc',
+  'lease_holders.cc',
   'peer_directory.cc',
   'polling_task.cc',
   'replica_loop.cc',

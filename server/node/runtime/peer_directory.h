@@ -52,6 +52,7 @@ struct PeerLinkStats {
   std::uint64_t streams_opened = 0;  // accepted by the peer
   std::uint64_t streams_failed = 0;  // including attempts to connect
   std::uint64_t sent_bytes = 0;
+  std::uint64_t disconnections = 0;  // of the message stream
 };
 
 // Returns null if there is no link to `peer`.

@@ -59,6 +59,8 @@ struct RequestRecord {
   std::string key = {};  // or prefix
   std::uint64_t received_bytes = 0;
   std::uint64_t sent_bytes = 0;
+  bool has_failed = false;
+  bool is_failed_login = false;  // `user` is the name that the client has given
 };
 
 // Counts the request on destruction, and logs it if it was slow. While the dispatcher has the request, only the

@@ -65,8 +65,7 @@ class RequestMetrics {
 
   virtual void CountRequest(Method method, absl::StatusCode code, Duration took) = 0;
   virtual void CountRead(ReadPath path) = 0;
-  // Counts the operations of an executed transaction. Ignores other replies.
-  virtual void CountOperations(const ReplyResult& reply) = 0;
+  virtual void CountPhases(const RequestRecord& request) = 0;
   // `number` may be negative.
   virtual void AddWatches(std::int64_t number) = 0;
   virtual void AddWatchStreams(std::int64_t number) = 0;

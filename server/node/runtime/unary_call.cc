@@ -105,6 +105,7 @@ void UnaryCall::End(rpc::Status result) {
     trace->Discard();
   } else if (trace) {
     trace->sent_bytes = bytes;
+    trace->has_failed = !status.ok() && !status.is_redirect;
     if (bytes <= rpc::kSmallResponseBytes) {  // it does not have to wait for its client
       trace->Finish(now);
     }
@@ -133,7 +134,6 @@ Instant UnaryCall::ReplyDeadline() const {
 
 void UnaryCall::Complete() {
   if (reply) {
-    node.metrics->CountOperations(*reply);
     is_read_ = std::holds_alternative<ReadResult>(*reply);
   }
   if (responder != nullptr) {

@@ -96,6 +96,27 @@ groups:
         annotations:
           summary: A log sync of {{ $labels.instance }} has been in flight for {{ $value | humanizeDuration }}.
           next_step: Check its disk with 'iostat -x 1' and 'dmesg'.
+      - alert: LockstepMemberStarved
+        expr: lockstep_stalled_ratio >= 0.5
+        for: 2m
+        labels: {severity: warning, finding: member-starved}
+        annotations:
+          summary: '{{ $labels.instance }} is kept from running for {{ $value | humanizePercentage }} of the time.'
+          next_step: Raise or remove its CPU limit, and check its machine's load. If it leads, run 'lockstepctl leader transfer'.
+      - alert: LockstepFailedLogins
+        expr: lockstep_recent_failed_logins >= 5
+        for: 2m
+        labels: {severity: warning, finding: failed-logins}
+        annotations:
+          summary: Logins at {{ $labels.instance }} keep failing.
+          next_step: Run 'lockstepctl doctor' as root, which names the client and the user.
+      - alert: LockstepWrongClock
+        expr: abs(lockstep_clock_offset_seconds) >= 1
+        for: 2m
+        labels: {severity: warning, finding: wrong-clock}
+        annotations:
+          summary: The wall clock of {{ $labels.instance }} differs from those of the other members by {{ $value | humanizeDuration }}.
+          next_step: Run NTP on all members. No restart is needed.
       - alert: LockstepDiskFilling
         expr: lockstep_space_available_bytes{resource=~"data-dir|wal-dir"} < lockstep_space_low_bytes
         for: 5m
@@ -124,8 +145,8 @@ groups:
         for: 5m
         labels: {severity: warning, finding: memory-filling}
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of memory left for the key index.'
-          next_step: Raise memory-bytes-max, or delete keys and run 'lockstepctl compact'.
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of memory left for its index.'
+          next_step: Raise memory-bytes-max, or run 'lockstepctl doctor', which says whether keys, history, leases or watches fill it.
       - alert: LockstepNoSpace
         expr: lockstep_no_space == 1
         labels: {severity: critical, finding: no-space}
@@ -184,8 +205,8 @@ groups:
         expr: lockstep_inconsistent == 1
         labels: {severity: critical, finding: digest-mismatch}
         annotations:
-          summary: '{{ $labels.instance }} reports that members hold different data.'
-          next_step: Stop the clients' writes, and run 'lockstepctl doctor'.
+          summary: '{{ $labels.instance }} reports that members hold different data, and refuses reads and writes.'
+          next_step: Run 'lockstepctl doctor'.
       - alert: LockstepBackupOverdue
         # The age is infinite until the first backup is written.
         expr: >-

@@ -212,7 +212,8 @@ class Node::Impl {
     std::optional<Page> page = HealthPage(
         target, sample.status, !sample.described.other_cluster(),
         {.can_read = [this] { return runtime_->driver().CanRead(Seconds(1)); },
-         .must_vote = settings_.etcd || settings_.auto_join ? settings_.node_id : NodeId()});
+         .must_vote = settings_.etcd || settings_.auto_join ? settings_.node_id : NodeId(),
+         .count = std::bind_front(&Metrics::CountCheck, &metrics_)});
     if (page && path == "/health") {
       metrics_.CountHealth(page->code == 200);
     }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <string>
+#include <utility>
 
 #include "server/node/base/health_rules.h"
 #include "server/shell/observe/scrape.h"
@@ -85,6 +86,30 @@ void AddDisk(const v1::StatusResponse& status, Scrape& scrape) {
   }
 }
 
+void AddCauseMetrics(const v1::StatusResponse& status, Scrape& scrape) {
+  scrape.Gauge("lockstep_leases", "Leases in the store.", status.leases());
+  const v1::IndexUsage& index = status.index();
+  for (const auto& [part, bytes] : {std::pair("keys", index.key_bytes()),
+                                    {"history", index.history_bytes()},
+                                    {"leases", index.lease_bytes()},
+                                    {"watches", index.watch_bytes()},
+                                    {"other", index.other_bytes()}}) {
+    scrape.Gauge("lockstep_index_part_bytes",
+                 "What takes lockstep_index_bytes: keys, history, leases, watches or other.", bytes,
+                 {{"part", part}});
+  }
+  scrape.Gauge("lockstep_stalled_ratio",
+               "Share of the last few seconds in which this process was kept from running.",
+               status.stalled_percent() / 100.0);
+  scrape.Gauge("lockstep_recent_failed_logins",
+               "Logins with a wrong user or password in the last 10 to 20 seconds.",
+               status.failed_logins());
+  scrape.Gauge(
+      "lockstep_clock_offset_seconds",
+      "How far this member's wall clock is ahead of the median of all members; negative if behind.",
+      SecondsOf(status.clock_offset_ns()));
+}
+
 void AddPeerPortRisk(const v1::PeerPortRisk& risk, Scrape& scrape) {
   const auto has = [&risk](v1::PeerPortRisk::Cause cause) {
     return risk.cause() == cause && !risk.local_only() ? 1 : 0;
@@ -131,6 +156,7 @@ void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
   AddMemberHealth(status, scrape);
   AddQuorum(status, scrape);
   AddDisk(status, scrape);
+  AddCauseMetrics(status, scrape);
   AddPeerPortRisk(status.peer_port_risk(), scrape);
   if (status.origin() != 0) {
     scrape.Gauge("lockstep_cluster_info",

@@ -130,7 +130,7 @@ Page Health(const Target& target, const std::optional<Status>& status, bool clus
 
 // Runs all `checks` for the target `path`, or one of them for `path`/NAME.
 std::optional<Page> ChecksPage(const Target& target, const std::string& path,
-                               const std::vector<NamedCheck>& checks) {
+                               const std::vector<NamedCheck>& checks, const HealthChecks& options) {
   const bool is_for_all = target.path() == path;
   bool is_known = is_for_all;
   bool is_healthy = true;
@@ -141,6 +141,7 @@ std::optional<Page> ChecksPage(const Target& target, const std::string& path,
       continue;
     }
     const std::string failure = check();
+    options.count(path.substr(1), name, failure.empty());
     is_known = true;
     is_healthy = is_healthy && failure.empty();
     lines += failure.empty() ? absl::StrCat("[+]", name, " ok\n")
@@ -175,7 +176,7 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
     return VersionPage();
   }
   const NamedCheck alive{"serializable_read", [&] { return status ? "" : kNoResponse; }};
-  if (std::optional<Page> page = ChecksPage(parsed, "/livez", {alive})) {
+  if (std::optional<Page> page = ChecksPage(parsed, "/livez", {alive}, checks)) {
     return page;
   }
   const CheckFailures failures = FailuresOf(status, cluster_matches, "there is no leader");
@@ -190,7 +191,7 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
                                   : "the member is a learner";
                      }});
   }
-  return ChecksPage(parsed, "/readyz", ready);
+  return ChecksPage(parsed, "/readyz", ready, checks);
 }
 
 }  // namespace lockstep::server

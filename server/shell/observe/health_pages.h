@@ -17,6 +17,9 @@ struct HealthChecks {
   std::function<bool()> can_read = [] { return true; };
   // If not 0, /readyz has etcd's check non_learner, for this member.
   NodeId must_vote = {};
+  // Gets the result of each check of /livez and /readyz. `type` is the path without its slash.
+  std::function<void(const std::string& type, const std::string& name, bool has_passed)> count =
+      [](const std::string&, const std::string&, bool) {};
 };
 
 // /version, which the peer port serves too.

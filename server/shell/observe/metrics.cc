@@ -10,7 +10,6 @@
 #include <limits>
 #include <map>
 #include <utility>
-#include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -99,8 +98,8 @@ class Metrics::Impl {
         .leader_changes = leader_changes.Value(),
         .failed_proposals = 0,
         .ranges = Requests("Get", absl::StatusCode::kOk) + Requests("Range", absl::StatusCode::kOk),
-        .leases_granted = Requests("LeaseGrant", absl::StatusCode::kOk),
-        .leases_revoked = Requests("LeaseRevoke", absl::StatusCode::kOk)};
+        .promotions = Requests("Promote", absl::StatusCode::kOk),
+        .refused_promotions = Requests("Promote", absl::StatusCode::kFailedPrecondition)};
     for (const Method method :
          {"Put", "Delete", "PutIfAbsent", "CompareAndSet", "Txn", "OpenSession", "CloseSession",
           "DeleteRange", "Compact", "LeaseGrant", "LeaseRevoke"}) {
@@ -200,6 +199,7 @@ void Metrics::AddPeers(const std::vector<NodeId>& peers) {
   for (const NodeId peer : peers) {
     impl_->ReplicationTime(peer);
     impl_->etcd.RoundTripTime(peer);
+    impl_->etcd.snapshots().AddPeer(peer);
     impl_->SnapshotsSent(peer);
   }
 }
@@ -209,6 +209,7 @@ void Metrics::CountRequest(Method method, absl::StatusCode code, Duration took) 
   const std::size_t c = static_cast<std::size_t>(code);
   impl_->requests[m][c < kCodes.size() ? c : 2]->Increment();
   impl_->request_times[m]->Observe(ToSeconds(took));
+  impl_->etcd.CountRequest(method, code == absl::StatusCode::kOk, ToSeconds(took));
 }
 
 void Metrics::CountRead(ReadPath path) {
@@ -216,14 +217,9 @@ void Metrics::CountRead(ReadPath path) {
 }
 
 void Metrics::AddMethods(const rpc::Methods& methods) { impl_->etcd.AddMethods(methods); }
-void Metrics::CountOperations(const ReplyResult& reply) {
-  const auto* const read = std::get_if<ReadResult>(&reply);
-  const auto* const command = std::get_if<kv::CommandResult>(&reply);
-  const auto* const executed =
-      command == nullptr ? nullptr : std::get_if<kv::TransactionResult>(command);
-  if (read != nullptr || executed != nullptr) {
-    impl_->etcd.CountOperations(read != nullptr ? read->transaction : *executed);
-  }
+void Metrics::CountPhases(const RequestRecord& request) { impl_->etcd.CountPhases(request); }
+void Metrics::CountCheck(const std::string& type, const std::string& name, bool has_passed) {
+  impl_->etcd.CountCheck(type, name, has_passed);
 }
 void Metrics::CountHealth(bool is_healthy) { impl_->etcd.CountHealth(is_healthy); }
 void Metrics::AddWatches(std::int64_t number) { impl_->etcd.AddWatches(number); }
@@ -243,19 +239,23 @@ void Metrics::CountCheckpoint(Duration took) {
 
 void Metrics::CountInstallation(Duration took) {
   impl_->installation_time.Observe(ToSeconds(took));
+  impl_->etcd.snapshots().CountInstallation(took);
 }
 
 void Metrics::CountChunkRead(Duration took, std::size_t bytes) {
   impl_->part_read_time.Observe(ToSeconds(took));
+  impl_->etcd.snapshots().CountChunkRead(took);
   impl_->part_read_bytes.Increment(ToDouble(bytes));
 }
 
 void Metrics::CountChunkStored(Duration took, std::size_t bytes) {
   impl_->part_stored_time.Observe(ToSeconds(took));
+  impl_->etcd.snapshots().CountChunkStored(took);
   impl_->part_stored_bytes.Increment(ToDouble(bytes));
 }
 
 void Metrics::Count(const Event& event) {
+  impl_->etcd.snapshots().Count(event);
   switch (event.kind) {
     case Event::Kind::kBecameFollower:
       break;
@@ -496,6 +496,8 @@ void AddProcess(const NodeSample& sample, Scrape& scrape) {
   scrape.Gauge("process_open_fds", "Open file descriptors.", process.open_files);
   scrape.Gauge("process_max_fds", "Maximum number of open file descriptors.",
                process.open_files_max);
+  scrape.Gauge("os_fd_used", "Same as process_open_fds.", process.open_files);
+  scrape.Gauge("os_fd_limit", "Same as process_max_fds.", process.open_files_max);
 }
 
 void AddBackups(const BackupStatus& backups, Scrape& scrape) {
@@ -561,6 +563,9 @@ std::string Metrics::Describe(const NodeSample& sample) {
     families.push_back(std::move(family));
   }
   families.push_back(EtcdMetrics::HandlingTimes(impl_->request_times));
+  if (sample.status) {
+    families.push_back(EtcdMetrics::ApplyDurations(sample.status->counts));
+  }
   return prometheus::TextSerializer().Serialize(families);
 }
 

@@ -57,12 +57,14 @@ class Metrics final : public RequestMetrics {
 
   void CountRequest(Method method, absl::StatusCode code, Duration took) override;
   void CountRead(ReadPath path) override;
-  void CountOperations(const ReplyResult& reply) override;
+  void CountPhases(const RequestRecord& request) override;
   void AddWatches(std::int64_t number) override;
   void AddWatchStreams(std::int64_t number) override;
 
   // Counts the result of a /health check.
   void CountHealth(bool is_healthy);
+  // Counts one check of /livez or /readyz. `type` is the path without its slash.
+  void CountCheck(const std::string& type, const std::string& name, bool has_passed);
   void CountLogSync(Duration took, std::size_t writes, std::size_t entries);
   void CountCheckpoint(Duration took);  // a write of the applied state to disk
   // These three time snapshots: storing the last chunk, storing any other, and reading one to send.

@@ -24,6 +24,7 @@ Monitor::Monitor(const ServiceContext* node, PeerService* peer_service,
 
 void Monitor::Check(const std::optional<Status>& status) {
   LogRejectedMessages();
+  clock_watch_.NoticeStep();
   LogRefusedConnections();
   if (status && node_.Now() >= next_risk_check_) {
     next_risk_check_ = node_.Now() + kRiskCheckInterval;

@@ -9,11 +9,13 @@
 
 #include "core/replica.h"
 #include "server/node/runtime/service_context.h"
+#include "server/shell/observe/clock_watch.h"
+#include "server/shell/observe/stall_probe.h"
 #include "server/shell/peers/service.h"
 
 namespace lockstep::server {
 
-// Has no thread of its own. Not thread-safe.
+// Also runs the checks of the machine's clock and CPU. Not thread-safe.
 class Monitor {
  public:
   // The arguments must outlive the monitor. `refused_connections` returns a running total.
@@ -32,6 +34,8 @@ class Monitor {
   const ServiceContext& node_;
   PeerService* const peer_service_;
   const std::function<std::uint64_t()> refused_connections_;
+  StallProbe stall_probe_{&node_};
+  ClockWatch clock_watch_{&node_};
 
   std::uint64_t rejected_ = 0;
   std::uint64_t refused_ = 0;

@@ -264,6 +264,7 @@ Duration PeerLink::OnStreamEnded(const std::string& why) {
   }
   ++streams_failed_;
   if (accepted_) {
+    ++disconnections_;
     ReportConnectionChange();
   }
   if (accepted_ && dependent_ != nullptr) {
@@ -326,6 +327,7 @@ void PeerLink::AddStats(PeerLinkStats* stats) const {
     stats->addresses = target_.addresses;
     stats->connected = ready_ && mismatch_.empty();
     stats->error = error_;
+    stats->disconnections = disconnections_;
   }
   const net::Outbox::Stats outbox = outbox_.stats();
   stats->queued_messages += outbox.queued_messages;

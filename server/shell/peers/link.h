@@ -118,6 +118,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   std::uint64_t sent_batches_ ABSL_GUARDED_BY(mutex_) = 0;
   std::uint64_t sent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   std::uint64_t streams_failed_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t disconnections_ ABSL_GUARDED_BY(mutex_) = 0;
   std::uint64_t streams_opened_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -38,7 +38,8 @@ constexpr char kFooter[] =
     "import: only partly done\n"
     "  6  done, but writing the result to standard output failed\n"
     "  7  doctor: warnings only\n"
-    "  8  doctor: critical findings\n"
+    "  8  doctor: critical findings; status: a node has no leader, is fenced, has the alarm "
+    "CORRUPT, or has another cluster's data\n"
     "lock and elect exit with the status of their command.\n";
 
 absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text) {

@@ -259,7 +259,9 @@ class RefusalChecker : public Checker {
       Fail("request-validation", node, "did not refuse request ", reply.id,
            " as invalid, but it is malformed or exceeds the request limits");
     }
-    if (refusal == nullptr) {
+    // sim/check/kv/digests.cc checks when a member may report a difference.
+    if (refusal == nullptr || (refusal->text == kDataInconsistent &&
+                               (judge_.HasSeenAlteredData() || node.has_foreign_identity()))) {
       return;
     }
     // A new field of Refusal must be checked here.

@@ -247,6 +247,9 @@ class DoctorCheck {
     if (kind == &findings::kPeerAuthMissing) {
       return settings.auth == 2;
     }
+    if (kind == &findings::kFailedLogins) {
+      return settings.auth != 0;
+    }
     if (kind == &findings::kAlarmRaised) {
       return HasAction(user_.world.plan, ClientAction::kAlarm);
     }

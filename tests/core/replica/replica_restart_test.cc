@@ -262,6 +262,32 @@ TEST(InconsistencyTest, AllMembersReportDigestsWithoutAMajority) {
   EXPECT_TRUE(replicas.diverged().empty());
 }
 
+TEST(InconsistencyTest, MembersRefuseReadsAndWritesUntilTheOtherDataIsRemoved) {
+  Replicas replicas(3);
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    Restore(replicas, id, {std::to_string(id)});
+  }
+  const std::uint64_t leader = replicas.Leader();
+  const auto is_refused = [&replicas](std::uint64_t id, auto body) {
+    const auto result = replicas.Call(id, std::move(body));
+    const auto* const refusal = std::get_if<Refusal>(&result);
+    return refusal != nullptr && refusal->text == kDataInconsistent;
+  };
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    EXPECT_TRUE(is_refused(id, Read{.keys = {"k"}}));
+    EXPECT_TRUE(is_refused(id, LocalRead()));
+    EXPECT_TRUE(is_refused(id, PutCommand("k", "v")));
+    EXPECT_FALSE(is_refused(id, Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}}));
+  }
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    if (id != leader) {
+      replicas.Call(leader, raft::MembershipChange{.add = {}, .standings = {{.id = {id}}}, .updates = {}});
+      replicas.Run(Seconds(1));
+    }
+  }
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(replicas.Call(leader, Read{.keys = {"k"}})));
+}
+
 TEST(InconsistencyTest, AnIdleClusterDetectsDivergenceWithinASecond) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();

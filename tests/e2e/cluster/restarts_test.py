@@ -115,6 +115,8 @@ def test_members_restored_from_three_snapshots_report_corruption(cluster, restor
     start(cluster)
     for member in cluster:
         expect_inconsistent(member)
+        for response in (member.try_put('k'), json.loads(serializable_read(member).body)):
+            assert response['code'] == 14 and 'data is inconsistent' in response['message']
 
 
 def test_follower_restored_from_a_later_snapshot_refuses_reads(cluster, restore_with_0_2):

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/system_environment.h"
 #include "server/node/inspect/activity.h"
+#include "server/node/runtime/lease_holders.h"
 
 namespace lockstep::server {
 namespace {
@@ -34,6 +35,32 @@ class ActivityTableTest : public ::testing::Test {
   ActivityTable table_{net::SystemEnvironment()};
   Instant now_ = net::SystemEnvironment().Now();
 };
+
+TEST_F(ActivityTableTest, FailedLoginsCountForTwoWindows) {
+  RequestRecord login = Record("");
+  login.is_failed_login = true;
+  table_.Count(login, false, now_);
+  EXPECT_EQ(table_.FailedLogins(now_ + ActivityTable::kWindow), 1U);
+  EXPECT_EQ(table_.FailedLogins(now_ + ActivityTable::kWindow * 2), 0U);
+}
+
+TEST_F(ActivityTableTest, LeaseHoldersAreThoseWhoseLeasesRemain) {
+  LeaseHolders holders(net::SystemEnvironment());
+  const RequestRecord leaker = Record("", "ipv4:10.0.0.8:5");
+  const RequestRecord busy = Record("", "ipv4:10.0.0.9:5");
+  const auto is_leaked = [](LeaseId lease) { return lease.value % 4 == 0; };
+  for (std::uint64_t id = 1; id <= 80'000; ++id) {
+    if (holders.Add({id}, is_leaked({id}) ? leaker : busy)) {
+      holders.Prune(is_leaked);
+    }
+  }
+  holders.Prune(is_leaked);
+  v1::ActivityResponse response;
+  holders.Describe(&response);
+  ASSERT_EQ(response.lease_holders_size(), 1);
+  EXPECT_EQ(response.lease_holders(0).client().host(), "10.0.0.8");
+  EXPECT_NEAR(static_cast<double>(response.lease_holders(0).leases()), 20'000, 3000);
+}
 
 TEST_F(ActivityTableTest, NamesAHotKeyAndThePrefixOfUniqueKeys) {
   for (int i = 0; i < 10'000; ++i) {

@@ -12,6 +12,7 @@
 #include "net/system_environment.h"
 #include "server/node/runtime/sync_times.h"
 #include "server/tools/ctl/commands/doctor.h"
+#include "server/tools/ctl/doctor/causes.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -267,6 +268,73 @@ TEST(DoctorTest, FindingsStartAtTheirThresholds) {
   certificate.set_expires_in_seconds(INT64_MIN);
   node.mutable_backup()->set_age_ns(Seconds(20).ns);
   EXPECT_EQ(cluster.Found(), "disk-stalled:1 no-space:1 certificate-expired:1");
+}
+
+// Returns the text of all findings. The prefix app/ has all of the little data that there is.
+std::string ExplainedFindings(const SurveyedCluster& cluster, const v1::ActivityResponse& activity) {
+  v1::UsageResponse usage;
+  usage.mutable_total()->set_keys(50);
+  usage.mutable_total()->set_live_bytes(2000);
+  *usage.add_prefixes() = usage.total();
+  usage.mutable_prefixes(0)->set_name("app/");
+  Diagnosis diagnosis{cluster.survey, Diagnose(cluster.survey, cluster.survey)};
+  AddCauses({activity}, [&usage](const v1::UsageRequest&) { return usage; }, &diagnosis);
+  return Print(diagnosis, /*json=*/false).out;
+}
+
+TEST(DoctorTest, BlamesAPrefixOnlyIfKeysExplainTheShortage) {
+  SurveyedCluster cluster(1);
+  v1::StatusResponse& node = cluster.node(1);
+  node.set_no_space(true);
+  node.set_leases(118'000);
+  v1::Space& space = *node.add_space();
+  space.set_resource("memory");
+  space.set_low_bytes(4 << 20);
+  node.mutable_index()->set_key_bytes(1 << 20);
+  v1::ActivityResponse activity;
+  activity.set_node_id(1);
+  v1::Activity& row = *activity.add_rows();
+  row.set_host("10.0.0.9");
+  row.set_user("watcher");
+  row.set_watches(9000);
+  v1::LeaseHolder& holder = *activity.add_lease_holders();
+  holder.mutable_client()->set_host("10.0.0.8");
+  holder.mutable_client()->set_user("leaker");
+  holder.set_leases(117'000);
+  const auto named = [&] {
+    const std::string text = ExplainedFindings(cluster, activity);
+    std::string found;
+    for (const char* const each : {"app/", "delete keys", "leaker", "watcher"}) {
+      found += text.find(each) == std::string::npos ? "" : absl::StrCat(each, ";");
+    }
+    return found;
+  };
+  EXPECT_EQ(named(), "app/;delete keys;");
+  node.mutable_index()->set_lease_bytes(30 << 20);
+  EXPECT_EQ(named(), "leaker;");
+  node.mutable_index()->set_watch_bytes(31 << 20);
+  EXPECT_EQ(named(), "watcher;");
+  space.set_resource("data-dir");
+  EXPECT_EQ(named(), "") << "other files have filled the disk";
+  node.set_state_db_bytes(1 << 30);
+  EXPECT_EQ(named(), "app/;delete keys;");
+}
+
+TEST(DoctorTest, SlowReplicationNamesTheRoundTripsUnlessItsCauseIsKnown) {
+  SurveyedCluster cluster(3);
+  cluster.peer(2).set_replication_time_ns(Milliseconds(400).ns);
+  v1::ActivityResponse activity;
+  activity.set_node_id(3);
+  activity.add_rows()->set_requests(20);
+  activity.mutable_rows(0)->set_slow_requests(20);
+  v1::SlowRequest::Phase& phase = *activity.add_slow_requests()->add_phases();
+  phase.set_name("replication");
+  phase.set_duration_ns(Milliseconds(400).ns);
+  EXPECT_NE(ExplainedFindings(cluster, activity).find("400 ms to node 2"), std::string::npos);
+  cluster.node(1).set_stalled_percent(50);
+  const std::string text = ExplainedFindings(cluster, activity);
+  EXPECT_TRUE(text.starts_with("warning member-starved: node 1 ")) << text;
+  EXPECT_EQ(text.find("slow-requests"), std::string::npos) << text;
 }
 
 TEST(DoctorTest, AMembersTextCannotForgeLines) {

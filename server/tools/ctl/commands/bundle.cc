@@ -94,7 +94,10 @@ void AddUsageAndTop(const Context& context, const Survey& survey, Bundle& bundle
   if (const std::optional<net::Error> error = usage.error()) {
     bundle.errors.push_back("no usage: " + error->text);
   } else {
-    bundle.files["usage.txt"] = Print(usage.value(), /*json=*/false).out;
+    bundle.files["usage.txt"] =
+        Print(usage.value(), /*json=*/false,
+              QueryIndex(*context.client, survey, usage.value().node_id(), context.timeout / 4))
+            .out;
   }
   const Printed top = Print(survey, QueryActivity(*context.client, survey, context.timeout / 4),
                             {.limit = 100}, /*json=*/false);

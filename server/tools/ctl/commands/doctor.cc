@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "server/tools/ctl/command.h"
@@ -37,6 +39,13 @@ std::string FindingJson(const Finding& finding) {
       .Text("message", finding.message)
       .Text("next_step", finding.next_step)
       .Object();
+}
+
+// Backups by other means are not visible, so this is no finding.
+bool LacksBackupSchedule(const Survey& survey) {
+  const std::vector<const v1::StatusResponse*> statuses = survey.MemberStatuses();
+  return !statuses.empty() && std::cmp_equal(statuses.size(), survey.View()->members_size()) &&
+         std::ranges::none_of(statuses, &v1::StatusResponse::has_backup);
 }
 
 // Messages quote what members have sent.
@@ -82,12 +91,14 @@ Printed Print(const Diagnosis& diagnosis, bool json) {
   const auto members = static_cast<std::size_t>(view == nullptr ? 0 : view->members_size());
   const std::size_t checked = diagnosis.survey.MemberStatuses().size();
   Printed printed{ExitCodeOf(found), "", ""};
+  const bool lacks_backups = LacksBackupSchedule(diagnosis.survey);
   if (json) {
     printed.out = Json()
                       .Bool("ok", found.empty())
                       .Number("members", members)
                       .Number("members_checked", checked)
                       .Raw("findings", JsonArray(found, FindingJson))
+                      .Bool("no_backup_scheduled", lacks_backups)
                       .Line();
     return printed;
   }
@@ -95,6 +106,11 @@ Printed Print(const Diagnosis& diagnosis, bool json) {
     absl::StrAppend(&printed.out, SeverityName(finding), " ", finding.kind->name, ": ",
                     WithoutControlCharacters(finding.message),
                     "\n  next step: ", WithoutControlCharacters(finding.next_step), "\n\n");
+  }
+  if (lacks_backups) {
+    printed.out +=
+        "note: no member schedules backups. Unless another job saves snapshots, set backup-dir "
+        "(backup.md).\n";
   }
   absl::StrAppend(&printed.out, found.empty() ? "no" : std::to_string(found.size()),
                   found.size() == 1 ? " finding" : " findings",

@@ -4,6 +4,7 @@
 #define LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_INSPECT_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -12,7 +13,18 @@
 
 namespace lockstep::server::ctl {
 
-Printed Print(const v1::UsageResponse& usage, bool json);
+// What takes the memory of a member's index, and who holds the cluster's leases.
+struct IndexReport {
+  v1::IndexUsage parts;
+  std::uint64_t leases = 0;
+  std::vector<v1::LeaseHolder> holders = {};
+};
+// Returns nullopt if the member is of release 0.5 or earlier.
+std::optional<IndexReport> QueryIndex(net::Client& client, Survey survey, std::uint64_t node,
+                                      Duration timeout);
+
+Printed Print(const v1::UsageResponse& usage, bool json,
+              const std::optional<IndexReport>& index = std::nullopt);
 
 struct TopOptions {
   std::vector<std::string> by = {"client", "user", "operation", "prefix"};

@@ -95,6 +95,16 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
   return absl::StrCat(health, mode, encrypted, status.alarms().empty() ? "" : ", alarm raised");
 }
 
+// Whether the member refuses its clients until the cluster or its operator acts.
+bool IsOutOfService(const EndpointStatus& response) {
+  return response.status &&
+         std::ranges::any_of(HealthProblems(*response.status), [](HealthProblem problem) {
+           return problem == HealthProblem::kNoLeader || problem == HealthProblem::kFenced ||
+                  problem == HealthProblem::kOtherCluster ||
+                  problem == HealthProblem::kCorruptAlarm;
+         });
+}
+
 std::vector<std::string> EndpointRow(const EndpointStatus& response) {
   if (!response.status) {
     return {response.endpoint, "-",
@@ -237,9 +247,10 @@ Printed Print(const std::vector<EndpointStatus>& responses, bool json, const Clu
   const bool differ = std::any_of(nodes.begin(), nodes.end(), [](const EndpointStatus& response) {
     return response.status && response.status->inconsistent();
   });
-  const ExitCode code = !all     ? ExitCode::kNotDone
-                        : differ ? ExitCode::kConditionFailed
-                                 : ExitCode::kOk;
+  const ExitCode code = !all                                         ? ExitCode::kNotDone
+                        : differ                                     ? ExitCode::kConditionFailed
+                        : std::ranges::any_of(nodes, IsOutOfService) ? ExitCode::kCritical
+                                                                     : ExitCode::kOk;
   if (json) {
     return PrintJson(
         AddAvailability(

@@ -9,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/inspect/activity.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/commands/inspect.h"
@@ -46,6 +47,7 @@ struct TopRow {
             FormatBytes(static_cast<std::uint64_t>(sent)),
             absl::StrFormat("%.1f ms", mean_ms()),
             absl::StrCat(sum.slow_requests()),
+            absl::StrCat(sum.errors()),
             absl::StrCat(sum.watches())};
   }
   Json ToJson() const {
@@ -56,6 +58,7 @@ struct TopRow {
         .Raw("mean_ms", absl::StrCat(mean_ms()))
         .Number("requests", sum.requests())
         .Number("slow_requests", sum.slow_requests())
+        .Number("errors", sum.errors())
         .Number("watches", sum.watches());
   }
 
@@ -104,11 +107,11 @@ class TopSection {
   Cells objects_;
 };
 
-Cells RateColumns() { return {"REQ/S", "IN/S", "OUT/S", "MEAN", "SLOW", "WATCHES"}; }
+Cells RateColumns() { return {"REQ/S", "IN/S", "OUT/S", "MEAN", "SLOW", "ERRORS", "WATCHES"}; }
 
 TopSection MemberSection(const Survey& survey, const ClusterActivity& activity) {
   Cells header = RateColumns();
-  header.insert(header.end(), {"LOG SYNC", "NODE"});
+  header.insert(header.end(), {"LOG SYNC", "STALLED", "NODE"});
   TopSection section(header, {});
   for (const v1::ActivityResponse& member : activity.members) {
     TopRow total;
@@ -121,9 +124,12 @@ TopSection MemberSection(const Survey& survey, const ClusterActivity& activity) 
     const double sync_ms = static_cast<double>(status.log_sync_median_ns()) / 1e6;
     Cells cells = total.ToCells();
     cells.push_back(absl::StrFormat("%.1f ms", sync_ms));
-    cells.push_back(absl::StrCat(member.node_id(), status.role() == v1::LEADER ? " (leader)" : ""));
+    cells.push_back(absl::StrCat(status.stalled_percent(), "%"));
+    cells.push_back(absl::StrCat(member.node_id(), status.role() == v1::LEADER ? " (leader)" : "",
+                                 status.stalled_percent() >= kStarvedPercent ? " (starved)" : ""));
     section.Add(cells, total.ToJson()
                            .Raw("log_sync_ms", absl::StrCat(sync_ms))
+                           .Number("stalled_percent", status.stalled_percent())
                            .Number("node_id", member.node_id()));
   }
   return section;
@@ -148,6 +154,26 @@ TopSection LoadSection(const ClusterActivity& activity, const TopOptions& option
   std::uint32_t left = options.limit;
   for (auto row = ranked.begin(); row != ranked.end() && left > 0; ++row, --left) {
     section.Add(row->second->ToCells(), row->second->ToJson(), *row->second->first);
+  }
+  return section;
+}
+
+TopSection FailedLoginSection(const ClusterActivity& activity, std::uint32_t limit) {
+  std::map<Cells, TopRow> clients;
+  for (const v1::ActivityResponse& member : activity.members) {
+    for (const v1::Activity& row : member.rows()) {
+      if (row.failed_logins() > 0) {
+        clients[{row.host(), row.user()}].Add(row, member);
+      }
+    }
+  }
+  std::multimap<std::uint64_t, const v1::Activity*, std::greater<>> ranked;
+  for (const auto& [client, row] : clients) {
+    ranked.emplace(row.sum.failed_logins(), row.first);
+  }
+  TopSection section({"FAILURES"}, {"client", "user"});
+  for (auto row = ranked.begin(); row != ranked.end() && limit > 0; ++row, --limit) {
+    section.Add({absl::StrCat(row->first)}, Json().Number("failures", row->first), *row->second);
   }
   return section;
 }
@@ -217,19 +243,22 @@ Printed Print(const Survey& survey, const ClusterActivity& activity, const TopOp
   }
   const TopSection members = MemberSection(survey, activity);
   const TopSection load = LoadSection(activity, options);
+  const TopSection logins = FailedLoginSection(activity, options.limit);
   const TopSection slow = SlowSection(activity, json ? 16 : 3);
   if (json) {
     return PrintJson(OkJson()
                          .Raw("members", members.ToJson())
                          .Raw("rows", load.ToJson())
+                         .Raw("failed_logins", logins.ToJson())
                          .Raw("slow_requests", slow.ToJson())
                          .Raw("errors", JsonArray(activity.errors, [](const net::Error& error) {
                                 return JsonString(error.text);
                               })));
   }
-  Printed printed{
-      .out = members.ToText("") + load.ToText("\n") + slow.ToText("\nLatest slow requests:\n"),
-      .err = ""};
+  Printed printed{.out = members.ToText("") + load.ToText("\n") +
+                         logins.ToText("\nFailed logins:\n") +
+                         slow.ToText("\nLatest slow requests:\n"),
+                  .err = ""};
   for (const net::Error& error : activity.errors) {
     absl::StrAppend(&printed.err, "lockstepctl: warning: not counted: ", error.text, "\n");
   }
@@ -237,9 +266,9 @@ Printed Print(const Survey& survey, const ClusterActivity& activity, const TopOp
 }
 
 void AddTop(CLI::App& app, CommandSet& commands) {
-  commands.Add<TopCommand>(
-      app, "top",
-      "Show the load of the last 10 to 20 seconds by client, user and prefix, and slow requests.");
+  commands.Add<TopCommand>(app, "top",
+                           "Show the load of the last 10 to 20 seconds by client, user and prefix, "
+                           "failed logins, and slow requests.");
 }
 
 }  // namespace lockstep::server::ctl

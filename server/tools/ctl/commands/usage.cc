@@ -11,6 +11,7 @@
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/commands/inspect.h"
+#include "server/tools/ctl/doctor/space_checks.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {
@@ -53,6 +54,40 @@ std::string KeyTable(const char* title, const google::protobuf::RepeatedPtrField
                      key.keys() == 0 ? "-" : absl::StrCat(key.writes()), Quoted(key.name())});
   }
   return keys.empty() ? "" : "\n" + Table(table);
+}
+
+std::string IndexJson(const IndexReport& index) {
+  Json json;
+  for (const IndexPart& part : PartsOf(index.parts)) {
+    json.Number(absl::StrCat(part.name, "_bytes"), part.bytes);
+  }
+  const auto holder_json = [](const v1::LeaseHolder& holder) {
+    return Json()
+        .Text("client", FormatClient(holder.client()))
+        .Bytes("user", holder.client().user())
+        .Number("leases", holder.leases())
+        .Object();
+  };
+  return json.Number("leases", index.leases)
+      .Raw("lease_holders", JsonArray(index.holders, holder_json))
+      .Object();
+}
+
+std::string IndexTables(const IndexReport& index) {
+  UsageTable parts = {{"MEMORY", "PART OF THE INDEX"}};
+  for (const IndexPart& part : PartsOf(index.parts)) {
+    parts.push_back({FormatBytes(part.bytes),
+                     absl::StrCat(part.name, part.cause == SpaceCause::kLeases
+                                                 ? absl::StrCat(" (", index.leases, ")")
+                                                 : "")});
+  }
+  UsageTable holders = {{"LEASES", "CLIENT", "USER"}};
+  for (const v1::LeaseHolder& holder : index.holders) {
+    const v1::Activity& client = holder.client();
+    holders.push_back({absl::StrCat(holder.leases()), Quoted(FormatClient(client)),
+                       client.user().empty() ? "-" : Quoted(client.user())});
+  }
+  return "\n" + Table(parts) + (index.holders.empty() ? "" : "\n" + Table(holders));
 }
 
 class UsageCommand final : public Command {
@@ -105,7 +140,17 @@ class UsageCommand final : public Command {
         error && error->kind == net::ErrorKind::kDeadline) {
       Log("the scan takes about a second for each million keys and versions: raise --timeout");
     }
-    return usage.done() ? Print(usage.value(), context.json) : PrintFailure(usage, context.json);
+    if (!usage.done()) {
+      return PrintFailure(usage, context.json);
+    }
+    std::optional<IndexReport> index;
+    if (request_.prefix().empty()) {
+      index = QueryIndex(*context.client, survey, usage.value().node_id(), context.timeout / 4);
+    }
+    if (index && index->holders.size() > limit_) {
+      index->holders.resize(limit_);
+    }
+    return Print(usage.value(), context.json, index);
   }
 
  private:
@@ -126,9 +171,26 @@ class UsageCommand final : public Command {
 
 }  // namespace
 
-Printed Print(const v1::UsageResponse& usage, bool json) {
+std::optional<IndexReport> QueryIndex(net::Client& client, Survey survey, std::uint64_t node,
+                                      Duration timeout) {
+  const v1::StatusResponse* const status = survey.StatusOf(node);
+  if (status == nullptr || !status->has_index()) {
+    return std::nullopt;
+  }
+  IndexReport index{status->index(), status->leases()};
+  if (index.leases > 0) {
+    QueryOtherMembers(client, timeout, &survey);
+    index.holders = SumLeaseHolders(QueryActivity(client, survey, timeout).members);
+  }
+  for (v1::LeaseHolder& holder : index.holders) {
+    holder.set_leases(std::min(holder.leases(), index.leases));  // it may be an estimate
+  }
+  return index;
+}
+
+Printed Print(const v1::UsageResponse& usage, bool json, const std::optional<IndexReport>& index) {
   if (json) {
-    return PrintJson(
+    Json object =
         OkJson({usage.revision()})
             .Number("compact_revision", usage.compact_revision())
             .Number("node_id", usage.node_id())
@@ -136,7 +198,8 @@ Printed Print(const v1::UsageResponse& usage, bool json) {
             .Raw("total", UsageJson(usage.total()))
             .Raw("prefixes", JsonArray(usage.prefixes(), UsageJson))
             .Raw("largest_keys", JsonArray(usage.largest_keys(), UsageJson))
-            .Raw("most_rewritten_keys", JsonArray(usage.most_rewritten_keys(), UsageJson)));
+            .Raw("most_rewritten_keys", JsonArray(usage.most_rewritten_keys(), UsageJson));
+    return PrintJson(index ? object.Raw("index", IndexJson(*index)) : object);
   }
   UsageTable tree = {{"SHARE", "KEYS", "LIVE", "HISTORY", "PREFIX"}};
   std::vector<const v1::Usage*> rest(usage.prefixes().pointer_begin(),
@@ -149,7 +212,8 @@ Printed Print(const v1::UsageResponse& usage, bool json) {
   AppendTree(usage.total(), usage.total(), "", rest, tree);
   return PrintLine(
       absl::StrCat(Table(tree), KeyTable("LARGEST KEYS", usage.largest_keys()),
-                   KeyTable("MOST REWRITTEN KEYS", usage.most_rewritten_keys()), "\n",
+                   KeyTable("MOST REWRITTEN KEYS", usage.most_rewritten_keys()),
+                   index ? IndexTables(*index) : "", "\n",
                    usage.node_id() == 0 ? "snapshot" : absl::StrCat("node ", usage.node_id()),
                    " at revision ", usage.revision(), ", with history since revision ",
                    std::max<std::uint64_t>(usage.compact_revision(), 1),
@@ -157,7 +221,8 @@ Printed Print(const v1::UsageResponse& usage, bool json) {
 }
 
 void AddUsage(CLI::App& app, CommandSet& commands) {
-  commands.Add<UsageCommand>(app, "usage", "Show the prefixes and keys that take the most space.");
+  commands.Add<UsageCommand>(app, "usage",
+                             "Show the prefixes, keys and leases that take the most space.");
 }
 
 }  // namespace lockstep::server::ctl

@@ -39,27 +39,67 @@ std::string DescribeWriter(const std::vector<v1::ActivityResponse>& members,
                            : absl::StrCat(", and ", DescribeClient(*writer), " is writing to it");
 }
 
-// Names the longest prefix or key that has most of the data, or else the largest prefix.
-std::string DescribeSpace(const v1::UsageResponse& usage, bool by_keys,
+// Names the longest prefix or key that has most of what is short, or else the largest prefix.
+std::string DescribeSpace(const v1::UsageResponse& usage, SpaceCause what,
                           const std::vector<v1::ActivityResponse>& members) {
-  const auto size = [by_keys](const v1::Usage& row) {
-    return by_keys ? row.keys() : row.live_bytes() + row.history_bytes();
+  const auto size = [what](const v1::Usage& row) {
+    return what == SpaceCause::kKeys        ? row.keys()
+           : what == SpaceCause::kVersions  ? row.history_versions()
+           : what == SpaceCause::kLiveBytes ? row.live_bytes()
+                                            : row.live_bytes() + row.history_bytes();
   };
-  const v1::Usage* cause = usage.prefixes().empty() ? nullptr : &usage.prefixes(0);
+  const auto largest = std::ranges::max_element(usage.prefixes(), {}, size);
+  const v1::Usage* cause = largest == usage.prefixes().end() ? nullptr : &*largest;
   for (const auto* const list : {&usage.prefixes(), &usage.most_rewritten_keys()}) {
     for (const v1::Usage& row : *list) {
       cause = 2 * size(row) > size(usage.total()) ? &row : cause;
     }
   }
-  if (cause == nullptr || size(usage.total()) == 0) {
+  // A smaller share explains nothing.
+  if (cause == nullptr || size(*cause) <= size(usage.total()) / 10) {
     return "";
   }
   return absl::StrCat("; ", Quoted(cause->name()), " has ",
                       100 * size(*cause) / size(usage.total()), " % of the ",
-                      by_keys ? "keys" : "data", " (keys: ", cause->keys(),
-                      ", live: ", FormatSize(cause->live_bytes()),
+                      what == SpaceCause::kKeys       ? "keys"
+                      : what == SpaceCause::kVersions ? "history"
+                                                      : "data",
+                      " (keys: ", cause->keys(), ", live: ", FormatSize(cause->live_bytes()),
                       ", history: ", FormatSize(cause->history_bytes()), ")",
                       DescribeWriter(members, cause->name()));
+}
+
+std::string DescribeLeaseHolder(const std::vector<v1::ActivityResponse>& members,
+                                std::uint64_t leases) {
+  const std::vector<v1::LeaseHolder> holders = SumLeaseHolders(members);
+  // A member forgets its clients when it restarts.
+  if (holders.empty() || holders.front().leases() <= leases / 10) {
+    return "";
+  }
+  return absl::StrCat(", and ", DescribeClient(holders.front().client()), " holds about ",
+                      std::min(leases, holders.front().leases()), " of them");
+}
+
+// Returns the host and user that has the largest sum of `counter` at this node, with all its sums.
+std::optional<v1::Activity> TopClient(const std::vector<v1::ActivityResponse>& members,
+                                      std::uint64_t node,
+                                      std::uint64_t (v1::Activity::*counter)() const) {
+  const auto member = std::ranges::find(members, node, &v1::ActivityResponse::node_id);
+  if (member == members.end()) {
+    return std::nullopt;
+  }
+  std::map<std::pair<std::string, std::string>, v1::Activity> clients;
+  const v1::Activity* top = nullptr;
+  for (const v1::Activity& row : member->rows()) {
+    const auto [sum, is_new] = clients.try_emplace({row.host(), row.user()}, row);
+    if (!is_new) {
+      AddActivity(row, &sum->second);
+    }
+    if ((sum->second.*counter)() > (top == nullptr ? 0 : (top->*counter)())) {
+      top = &sum->second;
+    }
+  }
+  return top == nullptr ? std::nullopt : std::optional(*top);
 }
 
 // A paginated list, however large, returns each key once.
@@ -90,8 +130,38 @@ void CheckRepeatedLists(const v1::ActivityResponse& member, const QueryUsage& qu
   }
 }
 
-// Time spent in replication is an election, or the problem of another member: other findings cover those.
-void CheckSlowRequests(const v1::ActivityResponse& member, Findings* found) {
+// Whether another finding says why requests to `node` are slow in that phase.
+bool IsExplained(const std::string& phase, std::uint64_t node, const Findings& found) {
+  return std::ranges::any_of(found, [&](const Finding& each) {
+    const bool is_of_disk =
+        each.kind == &findings::kSlowDisk || each.kind == &findings::kDiskStalled;
+    if (phase == "replication") {
+      return is_of_disk || each.kind == &findings::kMemberStarved ||
+             each.kind == &findings::kQuorumLost || each.kind == &findings::kMemberLagging ||
+             each.kind == &findings::kMemberUnreachable ||
+             each.kind == &findings::kMemberPartitioned;
+    }
+    return each.node == node &&
+           (each.kind == &findings::kMemberStarved || (phase == "sync" && is_of_disk));
+  });
+}
+
+// "; the last round trip from the leader, node 1, took 400 ms to node 2, 1 ms to node 3"
+std::string DescribeReplication(const v1::StatusResponse& leader) {
+  std::string times;
+  for (const v1::PeerStatus& peer : leader.peers()) {
+    if (peer.has_replication_time_ns()) {
+      absl::StrAppend(&times, times.empty() ? "" : ", ",
+                      FormatDuration({peer.replication_time_ns()}), " to node ", peer.node_id());
+    }
+  }
+  return times.empty() ? ""
+                       : absl::StrCat("; the last round trip from the leader, node ",
+                                      leader.node_id(), ", took ", times);
+}
+
+void CheckSlowRequests(const v1::ActivityResponse& member, const v1::StatusResponse& view,
+                       Findings* found) {
   v1::Activity total;
   for (const v1::Activity& row : member.rows()) {
     AddActivity(row, &total);
@@ -105,22 +175,24 @@ void CheckSlowRequests(const v1::ActivityResponse& member, Findings* found) {
   const auto longest =
       std::ranges::max_element(phases, {}, [](const auto& each) { return each.second; });
   if (total.slow_requests() < std::max<std::uint64_t>(10, total.requests() / 20) ||
-      phases.empty() || longest->first == "replication") {
+      phases.empty() || IsExplained(longest->first, member.node_id(), *found)) {
     return;
   }
-  if (longest->first == "sync" && std::ranges::any_of(*found, [&member](const Finding& each) {
-        return each.node == member.node_id() &&
-               (each.kind == &findings::kSlowDisk || each.kind == &findings::kDiskStalled);
-      })) {
+  const std::string message =
+      absl::StrCat(total.slow_requests(), " of the last ", total.requests(), " requests to node ",
+                   member.node_id(), " were slow, mostly in the phase '", longest->first, "'");
+  if (longest->first == "replication") {
+    found->push_back({&findings::kSlowRequests, member.node_id(),
+                      message + DescribeReplication(view),
+                      "If the round trips are slow, check the network to those members, and their "
+                      "disks. Otherwise look for elections (leader-changed) in the log."});
     return;
   }
   const v1::Activity& busiest =
       *std::ranges::max_element(member.rows(), {}, &v1::Activity::duration_ns);
   found->push_back(
       {&findings::kSlowRequests, member.node_id(),
-       absl::StrCat(total.slow_requests(), " of the last ", total.requests(), " requests to node ",
-                    member.node_id(), " were slow, mostly in the phase '", longest->first,
-                    "'; most time went to the ", busiest.operation(), " requests of ",
+       absl::StrCat(message, "; most time went to the ", busiest.operation(), " requests of ",
                     DescribeClient(busiest),
                     busiest.prefix().empty() ? "" : " for " + Quoted(busiest.prefix())),
        "Run 'lockstepctl top', and look up the phase in usage-and-load.md."});
@@ -158,28 +230,61 @@ ClusterActivity QueryActivity(net::Client& client, const Survey& survey, Duratio
   return activity;
 }
 
+std::vector<v1::LeaseHolder> SumLeaseHolders(const std::vector<v1::ActivityResponse>& members) {
+  std::map<std::pair<std::string, std::string>, v1::LeaseHolder> sums;
+  for (const v1::ActivityResponse& member : members) {
+    for (const v1::LeaseHolder& holder : member.lease_holders()) {
+      v1::LeaseHolder& sum = sums[{holder.client().host(), holder.client().user()}];
+      *sum.mutable_client() = holder.client();
+      sum.set_leases(sum.leases() + holder.leases());
+    }
+  }
+  std::vector<v1::LeaseHolder> holders;
+  holders.reserve(sums.size());
+  for (auto& [client, sum] : sums) {
+    holders.push_back(std::move(sum));
+  }
+  std::stable_sort(holders.begin(), holders.end(),
+                   [](const auto& a, const auto& b) { return a.leases() > b.leases(); });
+  return holders;
+}
+
 void AddCauses(const std::vector<v1::ActivityResponse>& members, const QueryUsage& usage,
-               Findings* found) {
-  std::map<bool, std::string> space;  // by UsageRequest::by_keys
-  for (Finding& finding : *found) {
-    const FindingKind* const kind = finding.kind;
-    const bool by_keys = kind == &findings::kMemoryFilling;
-    if (!by_keys && kind != &findings::kDiskFilling && kind != &findings::kQuotaFilling &&
-        kind != &findings::kNoSpace) {
-      continue;
+               Diagnosis* diagnosis) {
+  const v1::StatusResponse* const view = diagnosis->survey.View();
+  if (view == nullptr) {
+    return;
+  }
+  std::map<SpaceCause, std::string> prefixes;
+  for (Finding& finding : diagnosis->findings) {
+    const SpaceCause cause = finding.space_cause;
+    if (finding.kind == &findings::kFailedLogins) {
+      if (const auto top = TopClient(members, finding.node, &v1::Activity::failed_logins)) {
+        absl::StrAppend(&finding.message, "; ", top->failed_logins(), " came from ",
+                        DescribeClient(*top));
+      }
+    } else if (cause == SpaceCause::kWatches) {
+      if (const auto top = TopClient(members, finding.node, &v1::Activity::watches)) {
+        absl::StrAppend(&finding.message, "; ", DescribeClient(*top), " has ", top->watches(),
+                        " watches");
+      }
+    } else if (cause == SpaceCause::kLeases) {
+      finding.message += DescribeLeaseHolder(members, view->leases());
+    } else if (cause != SpaceCause::kNone) {
+      if (!prefixes.contains(cause)) {
+        v1::UsageRequest request;
+        request.set_by_keys(cause == SpaceCause::kKeys);
+        prefixes[cause] =
+            DescribeSpace(usage(request).value_or(v1::UsageResponse()), cause, members);
+      }
+      finding.message += prefixes[cause];
     }
-    if (!space.contains(by_keys)) {
-      v1::UsageRequest request;
-      request.set_by_keys(by_keys);
-      space[by_keys] =
-          DescribeSpace(usage(request).value_or(v1::UsageResponse()), by_keys, members);
-    }
-    finding.message += space[by_keys];
-    finding.next_step += " 'lockstepctl usage' shows what takes the space.";
+    finding.next_step +=
+        cause == SpaceCause::kNone ? "" : " 'lockstepctl usage' shows what takes the space.";
   }
   for (const v1::ActivityResponse& member : members) {
-    CheckRepeatedLists(member, usage, found);
-    CheckSlowRequests(member, found);
+    CheckRepeatedLists(member, usage, &diagnosis->findings);
+    CheckSlowRequests(member, *view, &diagnosis->findings);
   }
 }
 
@@ -194,7 +299,7 @@ std::vector<net::Error> AddCauses(net::Client& client, Duration timeout, Diagnos
     return outcome.done() ? std::optional(outcome.value()) : std::nullopt;
   };
   const ClusterActivity activity = QueryActivity(client, diagnosis->survey, timeout / 2);
-  AddCauses(activity.members, usage, &diagnosis->findings);
+  AddCauses(activity.members, usage, diagnosis);
   return activity.errors;
 }
 

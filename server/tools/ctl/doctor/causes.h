@@ -23,12 +23,15 @@ ClusterActivity QueryActivity(net::Client& client, const Survey& survey, Duratio
 // "10.0.0.1:40000", with the port of the latest request.
 std::string FormatClient(const v1::Activity& row);
 
+// Adds up the members' lease holders by host and user. The largest comes first.
+std::vector<v1::LeaseHolder> SumLeaseHolders(const std::vector<v1::ActivityResponse>& members);
+
 // Returns nullopt if the usage is not available.
 using QueryUsage = std::function<std::optional<v1::UsageResponse>(const v1::UsageRequest&)>;
 
-// Adds the largest prefix and its writer to findings about space, and adds the findings about load.
+// Adds the prefix or client behind them to findings about space and logins, and adds the findings about load.
 void AddCauses(const std::vector<v1::ActivityResponse>& members, const QueryUsage& usage,
-               Findings* found);
+               Diagnosis* diagnosis);
 // Does so with the surveyed members' data, within `timeout`. Returns the errors of those that gave none.
 std::vector<net::Error> AddCauses(net::Client& client, Duration timeout, Diagnosis* diagnosis);
 

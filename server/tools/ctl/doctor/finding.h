@@ -37,6 +37,9 @@ inline constexpr FindingKind kMemberLagging{"member-lagging", kWarning, true};
 inline constexpr FindingKind kSlowDisk{"slow-disk", kWarning};
 inline constexpr FindingKind kDiskStalled{"disk-stalled", kCritical};
 inline constexpr FindingKind kSlowRequests{"slow-requests", kWarning};
+inline constexpr FindingKind kMemberStarved{"member-starved", kWarning};
+inline constexpr FindingKind kFailedLogins{"failed-logins", kWarning};
+inline constexpr FindingKind kWrongClock{"wrong-clock", kWarning};
 inline constexpr FindingKind kRepeatedLists{"repeated-lists", kWarning};
 inline constexpr FindingKind kDiskFilling{"disk-filling", kWarning};
 inline constexpr FindingKind kNoSnapshotSpace{"no-snapshot-space", kWarning};
@@ -62,11 +65,23 @@ inline constexpr FindingKind kMemberTrouble{"member-trouble", kWarning, true};
 
 }  // namespace findings
 
+// What explains a shortage of space.
+enum class SpaceCause : std::uint8_t {
+  kNone,  // nothing that clients have stored
+  kBytes,
+  kLiveBytes,
+  kKeys,
+  kVersions,
+  kLeases,
+  kWatches,
+};
+
 struct Finding {
   const FindingKind* kind = nullptr;
   std::uint64_t node = 0;  // 0: not specific to one member
   std::string message;
   std::string next_step;
+  SpaceCause space_cause = SpaceCause::kNone;
 };
 using Findings = std::vector<Finding>;
 

@@ -1,6 +1,7 @@
 // Checks the status that each member reports. Fields that an earlier release lacks yield no finding.
 
 #include <algorithm>
+#include <cmath>
 #include <cstdint>
 #include <cstdlib>
 #include <map>
@@ -13,6 +14,7 @@
 #include "server/node/base/health_rules.h"
 #include "server/node/base/text.h"
 #include "server/tools/ctl/doctor/doctor.h"
+#include "server/tools/ctl/doctor/space_checks.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -21,10 +23,10 @@ using Responses = std::vector<const v1::StatusResponse*>;
 using NodesByValue = std::map<std::string, std::vector<std::uint64_t>>;
 
 constexpr char kResolveDigests[] =
-    "Stop the clients' writes, and save each member's data with 'lockstepctl --endpoints MEMBER "
-    "snapshot save FILE'. Replace the member that differs from the majority (members.md). Without "
-    "a majority, run 'lockstepctl recover' on the member whose data is right "
-    "(disaster-recovery.md).";
+    "Start any member that is down: a majority then repairs the member that differs. Otherwise "
+    "save each member's data with 'lockstepctl --endpoints MEMBER snapshot save --allow-stale "
+    "FILE', "
+    "and run 'lockstepctl recover' on the member whose data is right (troubleshooting.md).";
 
 void CheckLogSyncs(const v1::StatusResponse& status, Findings* found) {
   const std::uint64_t id = status.node_id();
@@ -54,67 +56,43 @@ void CheckLogSyncs(const v1::StatusResponse& status, Findings* found) {
   }
 }
 
-struct SpaceAdvice {
-  const FindingKind* kind;
-  std::string where;
-  std::string remedy;
-};
-
-SpaceAdvice AdviceFor(const std::string& resource) {
-  const std::string shrink = ", or delete keys and run 'lockstepctl compact REVISION'.";
-  if (resource == "quota") {
-    return {&findings::kQuotaFilling, "in its quota",
-            "Raise data-bytes-max (--quota-backend-bytes in etcd mode) on all members" + shrink};
+void CheckStalls(const v1::StatusResponse& status, Findings* found) {
+  if (status.stalled_percent() < kStarvedPercent) {
+    return;
   }
-  if (resource == "memory") {
-    return {&findings::kMemoryFilling, "in memory for the key index",
-            "Raise memory-bytes-max" + shrink};
-  }
-  return {&findings::kDiskFilling, "beyond disk-reserve-mib on the disk of " + resource,
-          "Free space on that disk or enlarge it" + shrink};
+  const bool leads = status.role() == v1::LEADER && CountVoters(status, {}).all > 1;
+  found->push_back(
+      {&findings::kMemberStarved, status.node_id(),
+       absl::StrCat("node ", status.node_id(), " was kept from running for ",
+                    status.stalled_percent(), " % of the last seconds",
+                    leads ? "; it is the leader, so the requests of all members wait for it" : ""),
+       absl::StrCat(leads ? "Run 'lockstepctl leader transfer'. " : "",
+                    "Raise or remove its CPU limit (see nr_throttled in its cgroup's cpu.stat), "
+                    "and check its machine's load, steal time and swapping with 'vmstat 1'.")});
 }
 
-void CheckSpace(const v1::StatusResponse& status, Findings* found) {
-  const std::uint64_t id = status.node_id();
-  const std::string refuses = absl::StrCat("node ", id, " refuses writes that add data");
-  bool is_explained = false;
-  for (const v1::Space& space : status.space()) {
-    if (space.available_bytes() >= space.low_bytes()) {
-      continue;
-    }
-    is_explained = true;
-    const SpaceAdvice advice = AdviceFor(space.resource());
-    const std::string left =
-        absl::StrCat(FormatSize(space.available_bytes()), " left ", advice.where);
+void CheckLogins(const v1::StatusResponse& status, Findings* found) {
+  if (status.failed_logins() >= kManyFailedLogins) {
     found->push_back(
-        status.no_space()
-            ? Finding{&findings::kNoSpace, id, absl::StrCat(refuses, ": it has ", left),
-                      advice.remedy}
-            : Finding{advice.kind, id,
-                      absl::StrCat("node ", id, " has ", left, " until it refuses writes"),
-                      advice.remedy});
-  }
-  if (status.no_space() && !is_explained) {
-    found->push_back({&findings::kNoSpace, id, refuses + ": its disk or its quota is full",
-                      AdviceFor("data-dir").remedy});
+        {&findings::kFailedLogins, status.node_id(),
+         absl::StrCat(
+             status.failed_logins(), " logins at node ", status.node_id(),
+             " failed in the last 20 s; each costs a password hash, for which other logins wait"),
+         "Correct the client's password, or block the client. 'lockstepctl top' and the log event "
+         "login-failed name it and its user."});
   }
 }
 
-// A member keeps its old data until it has received a whole snapshot, which is about as large as the leader's data.
-void CheckSnapshotSpace(const v1::StatusResponse& view, const v1::StatusResponse& status,
-                        Findings* found) {
-  for (const v1::Space& space : status.space()) {
-    if (view.members_size() > 1 && space.resource() == "data-dir" &&
-        space.available_bytes() < view.state_db_bytes()) {
-      const SpaceAdvice advice = AdviceFor(space.resource());
-      found->push_back(
-          {&findings::kNoSnapshotSpace, status.node_id(),
-           absl::StrCat("node ", status.node_id(), " has ", FormatSize(space.available_bytes()),
-                        " left ", advice.where, ", but needs about ",
-                        FormatSize(view.state_db_bytes()),
-                        " to catch up from a snapshot, as it may have to after a restart"),
-           advice.remedy});
-    }
+void CheckClock(const v1::StatusResponse& status, Findings* found) {
+  const std::int64_t offset = status.clock_offset_ns();
+  const double seconds = std::abs(static_cast<double>(offset)) / 1e9;
+  if (offset >= kWrongClock.ns || offset <= -kWrongClock.ns) {
+    found->push_back(
+        {&findings::kWrongClock, status.node_id(),
+         absl::StrCat("the wall clock of node ", status.node_id(), " is ",
+                      absl::StrFormat("%.0f s ", seconds), offset > 0 ? "ahead of" : "behind",
+                      " that of the other members, so valid JWTs and certificates may be refused"),
+         "Check it with 'timedatectl', and run NTP on all members. No restart is needed."});
   }
 }
 
@@ -312,6 +290,9 @@ Findings CheckMembers(const Survey& survey) {
   const Responses members = survey.MemberStatuses();
   for (const v1::StatusResponse* const status : members) {
     CheckLogSyncs(*status, &found);
+    CheckStalls(*status, &found);
+    CheckLogins(*status, &found);
+    CheckClock(*status, &found);
     CheckSpace(*status, &found);
     CheckSnapshotSpace(*view, *status, &found);
     CheckCertificates(*status, &found);

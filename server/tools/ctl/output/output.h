@@ -72,7 +72,7 @@ enum class ExitCode : int {
   kUnknown = 5,          // it may have had its effect, or may yet have it
   kNotWritten = 6,       // done, but the result could not be written to standard output
   kWarning = 7,          // doctor: findings, none of them critical
-  kCritical = 8,         // doctor: a critical finding
+  kCritical = 8,         // doctor: a critical finding; status: a node is out of service
 };
 
 // A command's exit code, standard output and standard error. The Print functions build one, and write nothing.

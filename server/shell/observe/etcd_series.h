@@ -1,0 +1,44 @@
+// Helpers for the series that have etcd's names, labels and buckets.
+
+#ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_ETCD_SERIES_H_
+#define LOCKSTEP_SERVER_SHELL_OBSERVE_ETCD_SERIES_H_
+
+#include <prometheus/counter.h>
+#include <prometheus/histogram.h>
+#include <prometheus/registry.h>
+
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "core/types.h"
+
+namespace lockstep::server {
+
+inline prometheus::Histogram::BucketBoundaries ExponentialBuckets(double first, int count) {
+  prometheus::Histogram::BucketBoundaries bounds;
+  for (double bound = first; count > 0; --count, bound *= 2) {
+    bounds.push_back(bound);
+  }
+  return bounds;
+}
+
+inline prometheus::Family<prometheus::Histogram>& RegisterHistogram(prometheus::Registry* registry,
+                                                                    const char* name,
+                                                                    const char* help) {
+  return prometheus::BuildHistogram().Name(name).Help(help).Register(*registry);
+}
+
+inline prometheus::Family<prometheus::Counter>& RegisterCounter(prometheus::Registry* registry,
+                                                                const char* name,
+                                                                const char* help) {
+  return prometheus::BuildCounter().Name(name).Help(help).Register(*registry);
+}
+
+// Formats a member ID as etcd does.
+inline std::string MemberLabel(NodeId node) { return absl::StrCat(absl::Hex(node.value)); }
+
+inline double InSeconds(Duration duration) { return static_cast<double>(duration.ns) / 1e9; }
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_OBSERVE_ETCD_SERIES_H_
