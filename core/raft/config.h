@@ -33,6 +33,9 @@ struct Config {
   // connections, and after a restart. Neither applies with lease_reads.
   bool fast_failover = false;
   bool early_election = false;
+  // The first election needs a pre-vote of every voter, which one with data never grants. Otherwise a majority of
+  // nodes that have lost their files would start an empty cluster.
+  bool unanimous_bootstrap = false;
 
   // Whether leaders may answer reads by a lease that this node is part of. It then promises a
   // leader that it has heard from to vote for nobody else for an election timeout, and uses such

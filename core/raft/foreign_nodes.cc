@@ -172,6 +172,15 @@ std::string WhyBootstrapIsBlocked(const MembershipHistory& history, const Log& l
   return "";
 }
 
+bool AwaitsInitialMembers(const Node& node, const std::set<NodeId>& granted) {
+  // A member whose incarnation is known has answered while the members agreed on their list.
+  return node.config().unanimous_bootstrap && node.log().last_index() == Index() &&
+         std::ranges::any_of(node.membership().membership.members, [&](const auto& each) {
+           return each.second.voter && each.second.incarnation == Incarnation() &&
+                  !granted.contains(each.first);
+         });
+}
+
 ForeignNodeDetector::Verdict ForeignNodeDetector::Check(const Node& node,
                                                         MembershipHistory& history,
                                                         const Message& message) {

@@ -8,6 +8,7 @@
 #define LOCKSTEP_CORE_RAFT_FOREIGN_NODES_H_
 
 #include <optional>
+#include <set>
 #include <string>
 
 #include "core/raft/log.h"
@@ -48,6 +49,9 @@ class ForeignNodeDetector {
 // Returns why a node without data must neither campaign nor vote: one of its initial peers reports that it already
 // belongs to a cluster. Returns "" otherwise.
 std::string WhyBootstrapIsBlocked(const MembershipHistory& history, const Log& log);
+
+// Whether `node` has no data, and lacks the pre-vote of an initial member (Config::unanimous_bootstrap).
+bool AwaitsInitialMembers(const Node& node, const std::set<NodeId>& granted);
 
 // Whether the message is addressed to `node` and comes from its cluster. For code that reads messages outside Node.
 bool IsOfThisCluster(const Message& message, const Node& node);

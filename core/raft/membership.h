@@ -123,6 +123,27 @@ struct MembershipAt {
   friend bool operator==(const MembershipAt&, const MembershipAt&) = default;
 };
 
+// etcd's API names a member by its cluster's origin plus its node ID, so that a request to the wrong cluster fails. A
+// cluster of release 0.5 or earlier keeps its node IDs: its origin does not have the form that this function gives to
+// a random number, with 16 hexadecimal digits of which the last 6 are 0.
+constexpr std::uint64_t ToIdBase(std::uint64_t random) {
+  return (random & 0x3fff'ffff'ff00'0000U) | 0x4000'0000'0000'0000U;
+}
+// Returns what etcd's API adds to node IDs. It is 0 until the first leader has proposed an origin.
+inline std::uint64_t IdBaseOf(const Membership& membership) {
+  const Origin origin =
+      membership.origin != Origin() ? membership.origin : membership.proposed_origin;
+  return ToIdBase(origin.value) == origin.value ? origin.value : 0;
+}
+// Returns the ID of `node` in etcd's API, or 0 for no node.
+inline std::uint64_t PublicIdOf(const Membership& membership, NodeId node) {
+  return node == NodeId() ? 0 : IdBaseOf(membership) + node.value;
+}
+// The inverse. Another cluster's ID gives a node that is no member.
+inline NodeId NodeOfPublicId(const Membership& membership, std::uint64_t id) {
+  return {id - IdBaseOf(membership)};
+}
+
 // The configuration of a cluster of these voters, of which nothing but their ids is known.
 Membership MembershipOf(const std::vector<NodeId>& voters);
 

@@ -5,6 +5,7 @@
 #include "core/assert.h"
 #include "core/base/buggify.h"
 #include "core/base/take.h"
+#include "core/raft/foreign_nodes.h"
 #include "core/raft/quorum.h"
 
 namespace lockstep::raft {
@@ -340,7 +341,7 @@ bool Node::HasQuorum(const std::set<NodeId>& granted) const {
 
 void Node::CountVotes() {
   if (const auto* pre = std::get_if<PreCandidate>(&role_)) {
-    if (HasQuorum(pre->granted)) {
+    if (HasQuorum(pre->granted) && !AwaitsInitialMembers(*this, pre->granted)) {
       BecomeCandidate(false);
     }
   } else if (auto* candidate = std::get_if<Candidate>(&role_)) {

@@ -82,9 +82,9 @@ void AddAndRemoveLearner(LoadClient& client, std::int64_t number) {
   ExpectMemberError(client, "Cluster/MemberRemove", removal, kNotFound, "member not found");
 }
 
-void MoveLeaderTo(LoadClient& client, NodeId target) {
+void MoveLeaderTo(LoadClient& client, std::uint64_t target) {
   etcdserverpb::MoveLeaderRequest request;
-  request.set_targetid(target.value);
+  request.set_targetid(target);
   client.Call("Maintenance/MoveLeader", request);
 }
 

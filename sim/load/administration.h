@@ -16,7 +16,7 @@ void DeleteUsersOfVisits(LoadClient& client);
 // Adds a learner that never starts, and tries each change before and after its removal. `number` determines its addresses.
 void AddAndRemoveLearner(LoadClient& client, std::int64_t number);
 // `client` must be connected to the leader.
-void MoveLeaderTo(LoadClient& client, NodeId target);
+void MoveLeaderTo(LoadClient& client, std::uint64_t target);  // by its ID in etcd's API
 
 }  // namespace lockstep::sim
 

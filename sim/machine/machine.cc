@@ -178,9 +178,8 @@ void Machine::StartProcess() {
 void Machine::Serve(const server::Settings& settings, Replica replica, storage::NodeStore store,
                     const ServiceLimits& limits, bool keeps_member_file) {
   if (keeps_member_file) {
-    member_file_ = std::make_unique<server::MemberFileKeeper>(launcher_->host(), settings.data_dir,
-                                                              settings.cluster_id(),
-                                                              settings.node_id, &launcher_->log());
+    member_file_ =
+        std::make_unique<server::MemberFileKeeper>(launcher_->host(), settings, &launcher_->log());
     member_file_->Keep(replica.node().membership().membership);
   }
   services_ =

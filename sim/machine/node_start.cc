@@ -219,6 +219,8 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
     machine_.services().Listen();
   }
   if (settings_.node_tasks != 0) {
+    // As in lockstepd. The other nodes' oracles expect every request to reach the replica at once.
+    driver_->SetListed(!is_deployed_);
     machine_.services().StartTasks();
   }
   Notify(&NodeListener::Started);

@@ -51,9 +51,8 @@ bool MemberClient::DrawEtcd() {
 void MemberClient::Remove(NodeId id) {
   const auto is_removed = [id](const Membership& members) { return members.IsRemoved(id); };
   if (DrawEtcd()) {
-    pb::MemberRemoveRequest request;
-    request.set_id(id.value);
-    return ChangeAsEtcd<pb::MemberRemoveResponse>("MemberRemove", request, id, is_removed);
+    return ChangeAsEtcd<pb::MemberRemoveResponse>("MemberRemove", pb::MemberRemoveRequest(), id,
+                                                  is_removed);
   }
   v1::LeaveClusterRequest request;
   request.set_node_id(id.value);
@@ -63,9 +62,8 @@ void MemberClient::Remove(NodeId id) {
 void MemberClient::Promote(NodeId id) {
   const auto is_voter = [id](const Membership& members) { return IsVoter(members, id); };
   if (DrawEtcd()) {
-    pb::MemberPromoteRequest request;
-    request.set_id(id.value);
-    return ChangeAsEtcd<pb::MemberPromoteResponse>("MemberPromote", request, id, is_voter);
+    return ChangeAsEtcd<pb::MemberPromoteResponse>("MemberPromote", pb::MemberPromoteRequest(), id,
+                                                   is_voter);
   }
   v1::PromoteRequest request;
   request.set_node_id(id.value);
@@ -118,8 +116,9 @@ void MemberClient::TransferLeadership(NodeId id) {
   net::CallResult result;
   if (DrawEtcd()) {
     pb::MoveLeaderRequest request;
-    request.set_targetid(id.value);
-    result = Call("/etcdserverpb.Maintenance/MoveLeader", request);
+    request.set_targetid(PublicId(id));
+    result = Call("/etcdserverpb.Maintenance/MoveLeader", request,
+                  [&](const net::CallStatus&) { request.set_targetid(PublicId(id)); });
   } else {
     v1::TransferLeadershipRequest request;
     request.set_node_id(id.value);
@@ -141,10 +140,10 @@ bool MemberClient::TryAdd(const std::string& peer_address) {
   pb::MemberAddRequest request;
   request.add_peerurls("http://" + peer_address);
   request.set_islearner(random_.Chance(1, 3));
-  NodeId id;  // from the response
+  std::uint64_t added = 0;  // from the response
   const MemberResponses responses(
       world_.judge, "MemberAdd of " + peer_address, [&](const Membership& members) {
-        const raft::Member* const member = members.Find(id);
+        const raft::Member* const member = members.Find(raft::NodeOfPublicId(members, added));
         return member != nullptr && member->peer_address == peer_address && member->learner &&
                member->promote != request.islearner();
       });
@@ -153,11 +152,11 @@ bool MemberClient::TryAdd(const std::string& peer_address) {
     return false;
   }
   const auto response = ParseAs<pb::MemberAddResponse>(result.response);
-  id = {response.member().id()};
+  added = response.member().id();
   responses.Succeeded(response.members());
   if (!response.member().name().empty()) {
     throw Violation("membership-change",
-                    "the response to " + DescribeChange("MemberAdd", id) + " names node " +
+                    "the response to MemberAdd of " + peer_address + " names member " +
                         std::to_string(response.member().id()) + " '" + response.member().name() +
                         "'",
                     transport_.LastCall());
@@ -168,7 +167,6 @@ bool MemberClient::TryAdd(const std::string& peer_address) {
 
 void MemberClient::SetPeerUrl(NodeId id, const std::string& peer_address) {
   pb::MemberUpdateRequest request;
-  request.set_id(id.value);
   request.add_peerurls("http://" + peer_address);
   ChangeAsEtcd<pb::MemberUpdateResponse>(
       "MemberUpdate", request, id, [&](const Membership& members) {
@@ -187,7 +185,7 @@ void MemberClient::SendBadUrls(NodeId id) {
     result = CallOnce(std::string(kEtcdClusterService) + "MemberAdd", request);
   } else {
     pb::MemberUpdateRequest request;
-    request.set_id(id.value);
+    request.set_id(PublicId(id));
     request.mutable_peerurls()->Add(urls.begin(), urls.end());
     result = CallOnce(std::string(kEtcdClusterService) + "MemberUpdate", request);
   }
@@ -303,14 +301,20 @@ void MemberClient::Change(const std::string& method, const google::protobuf::Mes
   }
 }
 
-template <class Response>
-void MemberClient::ChangeAsEtcd(const std::string& method,
-                                const google::protobuf::MessageLite& request, NodeId id,
+std::uint64_t MemberClient::PublicId(NodeId id) const {
+  return raft::PublicIdOf(world_.judge.committed_membership(), id);
+}
+
+template <class Response, class Request>
+void MemberClient::ChangeAsEtcd(const std::string& method, Request request, NodeId id,
                                 MemberResponses::Condition is_done) {
   const MemberResponses responses(world_.judge, DescribeChange(method, id), std::move(is_done));
-  const net::CallResult result =
-      Call(kEtcdClusterService + method, request,
-           [&](const net::CallStatus& status) { responses.Failed(status, id); });
+  net::CallResult result;
+  do {  // the IDs change when the cluster gets its origin
+    request.set_id(PublicId(id));
+    result = Call(kEtcdClusterService + method, request,
+                  [&](const net::CallStatus& status) { responses.Failed(status, request.id()); });
+  } while (!result.status.ok() && request.id() != PublicId(id));
   if (result.status.ok()) {
     responses.Succeeded(ParseAs<Response>(result.response).members());
     world_.probes.Count(Probe::kMembershipChangedAsEtcd);

@@ -27,6 +27,7 @@ class MemberClient {
 
   // Decides randomly whether the next request uses etcd's API.
   bool DrawEtcd();
+  std::uint64_t PublicId(NodeId id) const;  // in etcd's API
 
   void Remove(NodeId id);
   void Promote(NodeId id);
@@ -56,9 +57,9 @@ class MemberClient {
                        const std::function<void(const net::CallStatus&)>& check_error = nullptr);
   void Change(const std::string& method, const google::protobuf::MessageLite& request, NodeId id,
               MemberResponses::Condition is_done);
-  template <class Response>
-  void ChangeAsEtcd(const std::string& method, const google::protobuf::MessageLite& request,
-                    NodeId id, MemberResponses::Condition is_done);
+  template <class Response, class Request>
+  void ChangeAsEtcd(const std::string& method, Request request, NodeId id,
+                    MemberResponses::Condition is_done);
 
   const UserWorld& world_;
   Process& process_;

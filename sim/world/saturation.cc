@@ -171,7 +171,10 @@ void Saturation::RepeatFaults(std::int64_t round) {
   const auto move_leader = [this](NodeId to) {
     if (world_.Leader() != to) {
       RunScript(world_.Leader(),
-                [id = world_.node(to).id()](LoadClient& client) { MoveLeaderTo(client, id); });
+                [id = raft::PublicIdOf(world_.node(to).replica().node().membership().membership,
+                                       world_.node(to).id())](LoadClient& client) {
+                  MoveLeaderTo(client, id);
+                });
       AwaitRecovery();
     }
   };

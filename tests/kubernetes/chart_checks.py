@@ -115,7 +115,7 @@ def steps(paths):
     yield 'settings reach lockstepd as they were written'
     found = flags(objects(VALID['all other values']))
     assert {'--cache-bytes=67108864', '--lease-reads=true', '--audit-log=/data/$(POD_NAME) "a": #b',
-            '--backup-keep=1000000', '--auto-move=on'} <= set(found), found
+            '--backup-keep=1000000', '--moved-from=0.0.0.0:7101'} <= set(found), found
     run(paths.programs / 'lockstepd', '--check-config',
         *(flag for flag in found if not flag.startswith('--audit-log')))
 

@@ -39,7 +39,8 @@ struct FileInfo {
   std::uint64_t size = 0;
   Duration modified;  // since 1970
   FileOwner owner;
-  std::uint32_t mode = 0;  // the permission bits
+  std::uint32_t mode = 0;   // the permission bits
+  std::uint64_t inode = 0;  // 0 if unknown
 };
 
 // An open file, for one task at a time. The destructor closes it.

@@ -56,6 +56,7 @@ ReplicaConfig Settings::replica() const {
   ReplicaConfig config = core;
   config.raft.cluster = cluster_id();
   config.raft.id = node_id;
+  config.raft.unanimous_bootstrap = !allow_empty_cluster;
   return config;
 }
 

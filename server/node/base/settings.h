@@ -87,8 +87,9 @@ struct Settings {
   std::uint64_t bootstrap_expect = 0;
   std::vector<Address> discover;
   bool auto_join = false;  // join if the others have bootstrapped the cluster without this node
-  bool auto_move = true;   // allow a start at another peer address than the listed one
-  bool allow_empty_cluster = false;  // allow a bootstrap although backup_dir has backups
+  bool auto_move = true;   // the member's own directory may start at a new peer address
+  std::optional<Address> moved_from;  // any directory of the member that was there may
+  bool allow_empty_cluster = false;   // allow a bootstrap by a majority, and beside backups
   bool join_as_learner = false;
   NodeId join_replaces;                     // the member that this node replaces; 0: none
   std::uint64_t join_priority = 0;          // a higher priority is preferred as leader

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "core/raft/membership.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/sealed_text.h"
 #include "storage/status.h"
@@ -17,7 +18,8 @@ constexpr char kFilesMade[] = "files made\n";
 }  // namespace
 
 Incarnation GenerateIncarnation(net::Environment& environment) {
-  return {environment.RandomNumber() >> 1 | 1};
+  // That of the first leader, or of a recovered member, becomes the origin of its cluster.
+  return {raft::ToIdBase(environment.RandomNumber())};
 }
 
 absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,

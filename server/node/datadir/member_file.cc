@@ -20,6 +20,27 @@ constexpr char kMemberFileHeader[] = "lockstep-members 1\n";
 // Releases before 0.3 read this as a comment, and do not write it.
 constexpr char kReleaseLine[] = "# written by release 0.3 or later\n";
 
+// Earlier releases read these lines as comments too.
+constexpr char kFileIdLabel[] = "# file-id";
+constexpr char kPeerAddressLabel[] = "# ran-at";
+constexpr char kOnlyItselfLine[] = "# its settings named only itself\n";
+
+std::string DescribeRun(const LastRun& run) {
+  return absl::StrCat(
+      run.file_id == 0 ? "" : absl::StrCat(kFileIdLabel, " ", run.file_id, "\n"),
+      run.peer_address.empty() ? "" : absl::StrCat(kPeerAddressLabel, " ", run.peer_address, "\n"),
+      run.named_only_itself ? kOnlyItselfLine : "");
+}
+
+LastRun RunOf(const Settings& settings) {
+  // Unless it is given, the advertised address of a bootstrapped node is the one that was listed before.
+  const bool is_bound = settings.bootstraps() && !settings.given.contains("advertise-peer") &&
+                        IsDialable(settings.peer_address());
+  return {.peer_address =
+              (is_bound ? settings.peer_address() : settings.advertised_peer_address()).ToString(),
+          .named_only_itself = NamesOnlyItself(settings)};
+}
+
 // Lists the members for human readers. The encoded membership is on the last line.
 std::string Comment(const raft::Membership& membership) {
   std::string text;
@@ -47,10 +68,24 @@ std::optional<std::string> FromHex(std::string_view hex) {
 
 }  // namespace
 
+std::uint64_t IdOfFile(FileSystem& files, const std::filesystem::path& path) {
+  const Duration birth = files.BirthTime(path);
+  return birth > Duration() ? static_cast<std::uint64_t>(birth.ns)
+                            : files.Stat(path).value_or(FileInfo()).inode & INT64_MAX;
+}
+
+bool NamesOnlyItself(const Settings& settings) {
+  if (settings.etcd) {
+    return settings.etcd->initial_cluster.size() <= 1 && settings.etcd->srv_domain.empty();
+  }
+  return settings.members.size() == settings.members.count(settings.node_id) &&
+         settings.join.empty() && !settings.joins() && settings.bootstrap_expect <= 1;
+}
+
 std::string ToText(const MemberFile& file) {
   return Seal(absl::StrCat(kMemberFileHeader, "cluster ", file.cluster.value, "\nnode ",
-                           file.node.value, "\n", kReleaseLine, Comment(file.membership),
-                           "membership ",
+                           file.node.value, "\n", kReleaseLine, DescribeRun(file.last_run),
+                           Comment(file.membership), "membership ",
                            absl::BytesToHexString(raft::EncodeMembership(file.membership)), "\n"));
 }
 
@@ -64,6 +99,10 @@ std::optional<MemberFile> ParseMemberFile(std::string_view text) {
   if (!cluster || !node) {
     return std::nullopt;
   }
+  Take(&*body, kReleaseLine);
+  LastRun run{.file_id = TakeNumber(&*body, kFileIdLabel).value_or(0),
+              .peer_address = std::string(TakeText(&*body, kPeerAddressLabel).value_or("")),
+              .named_only_itself = Take(&*body, kOnlyItselfLine)};
   while (TakeText(&*body, "#")) {
   }
   const std::optional<std::string_view> hex = TakeText(&*body, "membership");
@@ -75,7 +114,7 @@ std::optional<MemberFile> ParseMemberFile(std::string_view text) {
   if (!membership) {
     return std::nullopt;
   }
-  return MemberFile{{*cluster}, {*node}, *std::move(membership)};
+  return MemberFile{{*cluster}, {*node}, *std::move(membership), std::move(run)};
 }
 
 std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesystem::path& directory,
@@ -154,12 +193,12 @@ absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
   return identity;
 }
 
-MemberFileKeeper::MemberFileKeeper(const Host& host, std::filesystem::path directory,
-                                   ClusterId cluster, NodeId node, EventLog* log)
+MemberFileKeeper::MemberFileKeeper(const Host& host, const Settings& settings, EventLog* log)
     : files_(host.files),
-      directory_(std::move(directory)),
-      cluster_(cluster),
-      node_(node),
+      directory_(settings.data_dir),
+      cluster_(settings.cluster_id()),
+      node_(settings.node_id),
+      this_run_(RunOf(settings)),
       log_(log),
       monitor_(host.environment.NewMonitor()),
       task_(host.environment.Spawn("members-file", [this] { Run(); })) {}
@@ -187,12 +226,18 @@ std::optional<raft::Membership> MemberFileKeeper::Next() {
   return std::exchange(to_write_, std::nullopt);
 }
 
+absl::Status MemberFileKeeper::Write(raft::Membership membership) {
+  const std::filesystem::path path = directory_ / kMemberFileName;
+  const std::filesystem::path fresh = path.string() + ".new";  // ReplaceFile() fills and renames it
+  LOCKSTEP_RETURN_IF_ERROR(files_.Create(fresh, 0600).status());
+  MemberFile file{cluster_, node_, std::move(membership), this_run_};
+  file.last_run.file_id = IdOfFile(files_, fresh);
+  return ReplaceFile(files_, path, ToText(file));
+}
+
 void MemberFileKeeper::Run() {
   while (std::optional<raft::Membership> membership = Next()) {
-    const MemberFile file{cluster_, node_, *std::move(membership)};
-    if (const absl::Status written =
-            ReplaceFile(files_, directory_ / kMemberFileName, ToText(file));
-        !written.ok()) {
+    if (const absl::Status written = Write(*std::move(membership)); !written.ok()) {
       log_->Write(LogLevel::kWarning, "members-file-not-written",
                   {Field("error", std::string(written.message()))});
     }

@@ -1,9 +1,10 @@
 // The file `members` in a data directory caches the node's ID and the member list, for when the databases are corrupt.
-// It only determines which nodes to contact, and a corrupt file is treated as missing.
+// It also records where the member last ran, which tells a move from a copy. A corrupt file is treated as missing.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_FILE_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_FILE_H_
 
+#include <cstdint>
 #include <filesystem>
 #include <memory>
 #include <optional>
@@ -17,16 +18,34 @@
 #include "net/environment.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
+#include "server/node/base/settings.h"
 #include "storage/identity.h"
 
 namespace lockstep::server {
 
 inline constexpr char kMemberFileName[] = "members";
 
+// The process that wrote the file. Release 0.5 and earlier ones record none of this.
+struct LastRun {
+  std::uint64_t file_id = 0;  // IdOfFile() of the file itself
+  std::string peer_address;   // by its settings
+  bool named_only_itself = false;
+
+  friend bool operator==(const LastRun&, const LastRun&) = default;
+};
+
+// Returns a number that a file keeps when it is renamed or its volume is mounted elsewhere, and that a copy lacks: its
+// birth time, or else its inode. Returns 0 if neither is known.
+std::uint64_t IdOfFile(FileSystem& files, const std::filesystem::path& path);
+
+// Whether the settings describe a cluster of one, and name no other node.
+bool NamesOnlyItself(const Settings& settings);
+
 struct MemberFile {
   ClusterId cluster;
   NodeId node;
   raft::Membership membership;
+  LastRun last_run = {};
 
   friend bool operator==(const MemberFile&, const MemberFile&) = default;
 };
@@ -57,8 +76,7 @@ absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
 class MemberFileKeeper {
  public:
   // `log` must outlive this.
-  MemberFileKeeper(const Host& host, std::filesystem::path directory, ClusterId cluster,
-                   NodeId node, EventLog* log);
+  MemberFileKeeper(const Host& host, const Settings& settings, EventLog* log);
   // Waits for any pending write.
   ~MemberFileKeeper();
 
@@ -70,6 +88,7 @@ class MemberFileKeeper {
 
  private:
   void Run();
+  absl::Status Write(raft::Membership membership);
   // Waits for the next membership to write. Returns nullopt on shutdown.
   std::optional<raft::Membership> Next();
 
@@ -77,6 +96,7 @@ class MemberFileKeeper {
   const std::filesystem::path directory_;
   const ClusterId cluster_;
   const NodeId node_;
+  const LastRun this_run_;
   EventLog* const log_;
 
   const std::unique_ptr<net::Monitor> monitor_;

@@ -302,8 +302,7 @@ absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const
     hash.Add(etcd_files::BigEndian(id.value));
   }
   raft::Membership membership = options.members;
-  // The origin must be positive as a signed number.
-  membership.origin = {*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)) >> 1 | 1};
+  membership.origin = {raft::ToIdBase(*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)))};
   // Use the lowest cluster version that supports all of these rows. A leader upgrades it later.
   membership.rules =
       std::max(info.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,

@@ -13,7 +13,7 @@ namespace lockstep::server::etcd {
 
 void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header) {
   header->set_cluster_id(node.settings->cluster_id().value);
-  header->set_member_id(node.settings->node_id.value);
+  header->set_member_id(node.dispatcher->member_id_base() + node.settings->node_id.value);
   header->set_revision(static_cast<std::int64_t>(revision.value));
   header->set_raft_term(node.dispatcher->term().value);
 }

@@ -27,11 +27,13 @@ namespace {
 // Returns the alarms raised by operators, and those derived from this member's state, which clear automatically.
 std::set<kv::Alarm> AlarmsOf(const lockstep::Status& status) {
   std::set<kv::Alarm> alarms(status.alarms.begin(), status.alarms.end());
+  // An alarm has the ID that a client gave, which is that of etcd's API.
+  const NodeId own{raft::PublicIdOf(status.membership.membership, status.id)};
   if (status.short_of_space) {
-    alarms.insert({status.id, kv::Alarm::Type::kNoSpace});
+    alarms.insert({own, kv::Alarm::Type::kNoSpace});
   }
   if (!status.inconsistency.empty()) {
-    alarms.insert({status.id, kv::Alarm::Type::kCorrupt});
+    alarms.insert({own, kv::Alarm::Type::kCorrupt});
   }
   return alarms;
 }
@@ -42,7 +44,7 @@ absl::Status FillResponse(const ServiceContext& node, const lockstep::Status& st
   response->set_version(kEtcdVersion);
   response->set_dbsize(static_cast<std::int64_t>(size.total_bytes()));
   response->set_dbsizeinuse(static_cast<std::int64_t>(size.in_use_bytes()));
-  response->set_leader(status.leader.value);
+  response->set_leader(raft::PublicIdOf(status.membership.membership, status.leader));
   response->set_raftindex(status.commit_index.value);
   response->set_raftterm(status.term.value);
   response->set_raftappliedindex(status.summary.applied_index.value);
@@ -161,10 +163,11 @@ std::optional<absl::Status> MoveLeaderError(const ReplyResult& reply) {
 }
 
 absl::Status ServeMoveLeader(CallPtr& call, const pb::MoveLeaderRequest& request) {
-  if (request.targetid() == 0) {
+  const NodeId target{request.targetid() - call->node.dispatcher->member_id_base()};
+  if (request.targetid() == 0 || target == NodeId()) {
     return BadTransferee();  // the replica would choose one
   }
-  return Submit(call, TransferLeadership{{request.targetid()}}, [](UnaryCall& done) {
+  return Submit(call, TransferLeadership{target}, [](UnaryCall& done) {
     const std::optional<absl::Status> error = MoveLeaderError(*done.reply);
     error ? done.Fail(*error) : done.Succeed(pb::MoveLeaderResponse());
   });
@@ -182,6 +185,9 @@ absl::Status ServeFromStatus(CallPtr& call) {
   RespondFromStatus(call, [request](UnaryCall& done, const lockstep::Status& status) {
     Response response;
     FillHeader(done.node, status.summary.revision, response.mutable_header());
+    // Clients compare it with the leader's, so both come from one membership.
+    response.mutable_header()->set_member_id(
+        raft::PublicIdOf(status.membership.membership, status.id));
     const absl::Status filled = FillResponse(done.node, status, request, &response);
     filled.ok() ? done.Succeed(response) : done.Fail(filled);
   });

@@ -46,10 +46,20 @@ std::string UrlOf(const std::string& address, bool is_encrypted) {
   return (is_encrypted ? "https://" : "http://") + address;
 }
 
+bool HasOnlyPeerSockets(const Settings& settings) {
+  return !settings.peer_urls.empty() &&
+         std::ranges::none_of(settings.peer_urls,
+                              [](const Url& url) { return url.socket_path.empty(); });
+}
+
 // A member that was added but never started has no name. etcd's tools recognize it by that.
 void EncodeContact(const ServiceContext& node, NodeId id, const raft::Member& member,
                    pb::Member* out) {
-  if (const std::optional<Contact> contact = ParseContact(member.client_address)) {
+  // Without a leader, this member cannot have published its own yet.
+  const std::optional<EtcdModeSettings>& own = node.settings->etcd;
+  if (const std::optional<Contact> contact = own && id == node.settings->node_id
+                                                 ? Contact{own->name, own->client_urls}
+                                                 : ParseContact(member.client_address)) {
     out->set_name(contact->name);
     for (const std::string& url : contact->urls) {
       out->add_clienturls(url);
@@ -66,9 +76,11 @@ void EncodeMembers(const ServiceContext& node, const Membership& membership,
                    RepeatedPtrField<pb::Member>* out) {
   for (const auto& [id, member] : membership.members) {
     pb::Member& added = *out->Add();
-    added.set_id(id.value);
+    added.set_id(raft::PublicIdOf(membership, id));
     added.add_peerurls(
-        UrlOf(node.directory->PeerAddressOf(id, member), node.settings->peers_use_tls()));
+        id == node.settings->node_id && HasOnlyPeerSockets(*node.settings)
+            ? node.settings->peer_urls.front().ToString()
+            : UrlOf(node.directory->PeerAddressOf(id, member), node.settings->peers_use_tls()));
     EncodeContact(node, id, member, &added);
     // A learner that will be promoted automatically is reported as a voter.
     added.set_islearner(member.learner && !member.promote);
@@ -130,6 +142,9 @@ absl::Status ServeMemberList(CallPtr& call) {
 absl::Status Refused(std::string_view text) { return Error(StatusCode::kFailedPrecondition, text); }
 absl::Status MemberNotFound() { return Error(StatusCode::kNotFound, "member not found"); }
 absl::Status Unhealthy() { return Error(StatusCode::kUnavailable, "unhealthy cluster"); }
+absl::Status NotInSync() {
+  return Refused("can only promote a learner member which is in sync with leader");
+}
 absl::Status InvalidUrls() { return Invalid("given member URLs are invalid"); }
 
 // Validates `urls` and chooses the peer address for member `target`, which is 0 for a new member.
@@ -174,6 +189,11 @@ Plan OneStanding(NodeId id, raft::Standing standing) {
 // automatically, unless it was added as a learner.
 Plan PlanOf(const ServiceContext& node, const Membership& members,
             const pb::MemberAddRequest& request) {
+  if (HasOnlyPeerSockets(*node.settings)) {
+    return Refused(
+        "members communicate only over TCP: restart this one with a TCP peer URL, and give that to "
+        "'etcdctl member update'");
+  }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string address,
                             ChoosePeerAddress(node, members, {}, request.peerurls()));
   const auto learners =
@@ -193,14 +213,13 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
 
 Plan PlanOf(const ServiceContext&, const Membership& members,
             const pb::MemberRemoveRequest& request) {
-  return members.Find({request.id()}) == nullptr
-             ? MemberNotFound()
-             : OneStanding({request.id()}, raft::Standing::kNone);
+  const NodeId id = raft::NodeOfPublicId(members, request.id());
+  return members.Find(id) == nullptr ? MemberNotFound() : OneStanding(id, raft::Standing::kNone);
 }
 
 Plan PlanOf(const ServiceContext& node, const Membership& members,
             const pb::MemberUpdateRequest& request) {
-  const NodeId id{request.id()};
+  const NodeId id = raft::NodeOfPublicId(members, request.id());
   if (members.Find(id) == nullptr) {
     return MemberNotFound();
   }
@@ -215,11 +234,12 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
 
 Plan PlanOf(const ServiceContext&, const Membership& members,
             const pb::MemberPromoteRequest& request) {
-  const raft::Member* const member = members.Find({request.id()});
+  const NodeId id = raft::NodeOfPublicId(members, request.id());
+  const raft::Member* const member = members.Find(id);
   if (member == nullptr) {
     return MemberNotFound();
   }
-  return member->learner ? OneStanding({request.id()}, raft::Standing::kVoter)
+  return member->learner ? OneStanding(id, raft::Standing::kVoter)
                          : Refused("can only promote a learner member");
 }
 
@@ -236,7 +256,7 @@ Rpc MemberChangeRpc(const char* path, Method metric, MemberChanges* changes, boo
       return PlanOf(*context, members, request);
     };
     change.deadline = call->ReplyDeadline();
-    change.waits_until_ready = !std::is_same_v<Request, pb::MemberPromoteRequest>;
+    change.promotes = std::is_same_v<Request, pb::MemberPromoteRequest>;
     change.credentials = call->credentials;
     change.method = path;
     change.request = call->request;
@@ -309,8 +329,12 @@ Outcome MemberChanges::Execute(const MemberChange& change) {
     }
     // Retries end early, so that their error reaches the client, or the member that forwarded the change, in time.
     // A refusal leaves half of the time, because some clients repeat the request within the same deadline.
-    const Instant retries_end =
-        began + (change.deadline - began) / 10 * (last_error == Unhealthy() ? 5 : 9);
+    const bool is_refused = last_error == Unhealthy() || last_error == NotInSync();
+    Instant retries_end = began + (change.deadline - began) / 10 * (is_refused ? 5 : 9);
+    if (last_error == NotInSync()) {
+      // A learner that has the log needs only a few heartbeats to prove that it keeps up.
+      retries_end = std::min(retries_end, began + node_.settings->core.raft.election_timeout * 2);
+    }
     const net::MonitorLock lock(*monitor_);
     if (monitor_->Await(std::min(node_.Now() + kRetryInterval, retries_end),
                         [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return stop_; })) {
@@ -368,11 +392,11 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
       *last_error = Error(Reason::kNoLeader);
       return std::nullopt;
     case RefusalKind::kNotReady:
-      if (!change.waits_until_ready) {
-        return Error(StatusCode::kFailedPrecondition,
-                     "can only promote a learner member which is in sync with leader");
+      if (change.promotes &&
+          members.Find((*plan)->standings.front().id)->incarnation == Incarnation()) {
+        return NotInSync();  // it has never run
       }
-      *last_error = Unhealthy();
+      *last_error = change.promotes ? NotInSync() : Unhealthy();
       return std::nullopt;
     case RefusalKind::kInvalid:
       if (!RemovesLastVoter(**plan, members)) {

@@ -34,7 +34,7 @@ struct MemberChange {
   std::function<absl::StatusOr<std::optional<raft::MembershipChange>>(const raft::Membership&)>
       plan;
   Instant deadline;
-  bool waits_until_ready = true;  // retry while the replica is not ready for the change
+  bool promotes = false;  // a learner, which must be in sync
   kv::Credentials credentials;
   // The method's path and the serialized request, for forwarding.
   std::string method;

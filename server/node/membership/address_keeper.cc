@@ -17,6 +17,9 @@ namespace lockstep::server {
 namespace {
 
 constexpr Duration kTick = Milliseconds(200);
+// While clients wait for the correction, and for how long they do once there is a leader.
+constexpr Duration kUnlistedTick = Milliseconds(10);
+constexpr Duration kUnlistedMax = Seconds(5);
 constexpr Duration kDiscoveryIntervalMin = Seconds(2);
 constexpr Duration kDiscoveryIntervalMax = Seconds(30);
 constexpr Duration kStatusTimeout = Seconds(1);
@@ -32,6 +35,22 @@ std::string NotRespondingError(const std::string& address) {
   return absl::StrCat("this node advertises ", address, ", but does not respond at that address");
 }
 
+// Until a leader has written a configuration, the members do not have their IDs in etcd's API.
+bool IsNewCluster(const Status& status) {
+  return status.membership.index == Index() && status.membership.membership.origin == Origin();
+}
+
+bool HasConfiguredPeerAddress(const Settings& settings) {
+  return settings.members.contains(settings.node_id) || settings.given.contains("peer") ||
+         settings.given.contains("advertise-peer");
+}
+
+bool HasConfiguredClientAddress(const Settings& settings) {
+  const auto self = settings.members.find(settings.node_id);
+  return (self != settings.members.end() && self->second.client) ||
+         settings.given.contains("advertise-client");
+}
+
 bool IsLoopback(const std::string& address) {
   return absl::StartsWith(address, "127.") || absl::StartsWith(address, "localhost:") ||
          absl::StartsWith(address, "[::1]:");
@@ -45,12 +64,18 @@ AddressKeeper::AddressKeeper(const ServiceContext* node, EventLog* log)
       log_(*log),
       discovery_interval_(kDiscoveryIntervalMin),
       next_discovery_(node->Now() + kDiscoveryIntervalMin),
-      next_try_(node->Now() + kTick),
+      next_try_(node->Now() + (node->dispatcher->is_listed() ? kTick : Duration())),
       stop_(*node->environment),
-      task_(*node->environment, "address-keeper", kTick, {&node->directory->changes()},
+      task_(*node->environment, "address-keeper",
+            node->dispatcher->is_listed() ? kTick : kUnlistedTick, {&node->directory->changes()},
             [this] { return Poll(); }) {}
 
 Instant AddressKeeper::Poll() {
+  if (!is_correct_ && node_.Now() >= next_try_) {
+    is_correct_ = CorrectOwnEntry();
+    next_try_ =
+        node_.Now() + (node_.dispatcher->is_listed() ? kTick * (1 << tries_) : kUnlistedTick);
+  }
   Instant next = UpdateAliases() ? Instant::Never() : node_.Now() + kDiscoveryIntervalMin;
   if (DisconnectedPeers().empty()) {
     discovery_interval_ = kDiscoveryIntervalMin;
@@ -62,10 +87,6 @@ Instant AddressKeeper::Poll() {
       next_discovery_ = node_.Now() + discovery_interval_;
     }
     next = std::min(next, next_discovery_);
-  }
-  if (!is_correct_ && node_.Now() >= next_try_) {
-    is_correct_ = CorrectOwnEntry();
-    next_try_ = node_.Now() + kTick * (1 << tries_);
   }
   return is_correct_ ? next : std::min(next, next_try_);
 }
@@ -172,9 +193,14 @@ bool AddressKeeper::CorrectOwnEntry() {
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
   const raft::Member* listed =
       status ? status->membership.membership.Find(settings_.node_id) : nullptr;
+  if (listed == nullptr) {
+    return false;
+  }
+  ServeIfDue(*status, *listed);
+  const bool clients_wait = !node_.dispatcher->is_listed();
   // An uncommitted configuration may hold a correction that is about to be truncated.
-  if (listed == nullptr || status->leader == NodeId() ||
-      status->membership.index > status->commit_index) {
+  if (status->leader == NodeId() || status->membership.index > status->commit_index ||
+      (clients_wait && IsNewCluster(*status))) {
     return false;
   }
   // Members that start together compete for one membership change at a time. Losing is no reason to back off.
@@ -187,11 +213,15 @@ bool AddressKeeper::CorrectOwnEntry() {
   std::string failure = correction.error;
   if (correction.peer || correction.client) {
     if (std::string refusal = Update(*status, correction); !refusal.empty()) {
+      if (clients_wait) {
+        return false;
+      }
       failure = std::move(refusal);
     } else {
       log_.Write(LogLevel::kInfo, "address-updated", {peer, client});
     }
   }
+  node_.dispatcher->SetListed(true);
   if (failure.empty() && !correction.pending) {
     return true;
   }
@@ -214,6 +244,25 @@ bool AddressKeeper::CorrectOwnEntry() {
   return true;
 }
 
+bool AddressKeeper::MatchesSettings(const raft::Member& listed) const {
+  if (settings_.etcd) {
+    return listed.client_address ==
+           ToText(Contact{settings_.etcd->name, settings_.etcd->client_urls});
+  }
+  return HasConfiguredPeerAddress(settings_) && HasConfiguredClientAddress(settings_) &&
+         listed.peer_address == settings_.advertised_peer_address().ToString() &&
+         listed.client_address == settings_.advertised_client_address().ToString();
+}
+
+void AddressKeeper::ServeIfDue(const Status& status, const raft::Member& listed) {
+  serves_at_ = status.leader == NodeId() ? Instant::Never()
+                                         : std::min(serves_at_, node_.Now() + kUnlistedMax);
+  // If the entry is not committed yet, the requests follow it in the log.
+  if ((MatchesSettings(listed) && !IsNewCluster(status)) || node_.Now() >= serves_at_) {
+    node_.dispatcher->SetListed(true);
+  }
+}
+
 AddressKeeper::Correction AddressKeeper::FindCorrection(const raft::Member& listed) {
   Correction correction;
   if (settings_.etcd) {
@@ -232,9 +281,7 @@ AddressKeeper::Correction AddressKeeper::FindCorrection(const raft::Member& list
 }
 
 void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* correction) {
-  const bool is_configured = settings_.members.count(settings_.node_id) != 0 ||
-                             settings_.given.count("peer") != 0 ||
-                             settings_.given.count("advertise-peer") != 0;
+  const bool is_configured = HasConfiguredPeerAddress(settings_);
   const std::string own = settings_.advertised_peer_address().ToString();
   if (is_configured && own == listed) {
     return;
@@ -286,9 +333,7 @@ void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* corre
 
 void AddressKeeper::FindClientAddress(const std::string& listed, const std::string& peer,
                                       Correction* correction) {
-  const auto self = settings_.members.find(settings_.node_id);
-  const bool is_configured = (self != settings_.members.end() && self->second.client) ||
-                             settings_.given.count("advertise-client") != 0;
+  const bool is_configured = HasConfiguredClientAddress(settings_);
   Address own = is_configured ? settings_.advertised_client_address() : settings_.client_address();
   if (!IsDialable(own)) {
     const absl::StatusOr<Address> reached = ParseAddress(peer);

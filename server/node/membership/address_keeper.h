@@ -7,7 +7,8 @@
 // Once per process, when there is a leader, it compares the node's own addresses with the member list, and has
 // the leader correct the list, as `lockstepctl member update` does. A node corrects only its own entry, so that
 // settings that disagree about a third node change nothing. It does so once, so that an operator's later change
-// stands until the next start.
+// stands until the next start. Clients' requests wait for that (Dispatcher::SetListed()), unless the entry is known to be
+// right, or cannot be corrected within some seconds.
 //
 // A member is listed at the peer address that it is configured to advertise. Without one, it is listed as `discover` or
 // the SRV records spell its address.
@@ -76,6 +77,10 @@ class AddressKeeper {
   // ---- This node
   // Returns true if no further attempt is needed until the next start.
   bool CorrectOwnEntry();
+  // Whether the settings alone show that `listed` needs no correction.
+  bool MatchesSettings(const raft::Member& listed) const;
+  // Lets clients' requests pass if the entry is right, or they have waited long enough.
+  void ServeIfDue(const Status& status, const raft::Member& listed);
   Correction FindCorrection(const raft::Member& listed);
   void FindPeerAddress(const std::string& listed, Correction* correction);
   void FindClientAddress(const std::string& listed, const std::string& peer,
@@ -102,8 +107,9 @@ class AddressKeeper {
 
   bool is_correct_ = false;  // this node's entry needs no further try
   Instant next_try_;
-  int tries_ = 0;         // to correct the member list
-  Index tried_at_index_;  // of the configuration at the last try
+  Instant serves_at_ = Instant::Never();  // even if the entry is not corrected by then
+  int tries_ = 0;                         // to correct the member list
+  Index tried_at_index_;                  // of the configuration at the last try
 
   StopSignal stop_;
   PollingTask task_;  // declared last, because it uses the other members

@@ -94,6 +94,60 @@ bool RunsElsewhere(Launcher& launcher, const Settings& settings, const MemberFil
   return lock.ok() && responds();
 }
 
+// Returns why a start at a new address may be no move, or "".
+std::string WhyNoMove(FileSystem& files, const Settings& settings, const MemberFile& known) {
+  const LastRun& last = known.last_run;
+  if (last.file_id != 0 &&
+      last.file_id != IdOfFile(files, std::filesystem::path(settings.data_dir) / kMemberFileName)) {
+    return "is a copy of the data directory of";
+  }
+  // The first member of a cluster that has grown may always have had such settings.
+  if (known.membership.members.size() > 1 && NamesOnlyItself(settings) && !last.named_only_itself) {
+    return "is not that of a cluster of one, as the settings say, but of";
+  }
+  return settings.auto_move ? "" : "auto-move is off, and this is the data directory of";
+}
+
+// Whether the operator has said that the member of `known` has moved to `address`.
+bool IsMoveConfirmed(Launcher& launcher, const Settings& settings, const MemberFile& known,
+                     const std::string& address, AddressMatcher& matcher) {
+  const raft::Membership& membership = known.membership;
+  if ((settings.moved_from && (!IsDialable(*settings.moved_from) ||
+                               matcher.IsSame(settings.moved_from->ToString(),
+                                              membership.members.at(known.node).peer_address))) ||
+      (settings.etcd && settings.etcd->forces_new_cluster && membership.members.size() == 1)) {
+    return true;
+  }
+  return std::ranges::any_of(membership.members, [&](const auto& each) {
+    const std::optional<v1::StatusResponse> status =
+        each.first == known.node ? std::nullopt
+                                 : QueryPeer(launcher, settings, each.second.peer_address);
+    const v1::Member* const listed = status ? FindMember(*status, known.node.value) : nullptr;
+    return listed != nullptr && Origin{status->origin()} == membership.origin &&
+           matcher.IsSame(listed->peer_address(), address);
+  });
+}
+
+// Returns the steps that confirm a move.
+std::string DescribeMove(const Settings& settings, const MemberFile& known,
+                         const std::string& address) {
+  const std::string& listed = known.membership.members.at(known.node).peer_address;
+  const std::string flag =
+      absl::StrCat(settings.etcd ? "start once with --lockstep-settings moved-from="
+                                 : "start once with --moved-from ",
+                   listed);
+  if (known.membership.members.size() == 1) {
+    return flag;
+  }
+  return settings.etcd
+             ? absl::StrCat(flag, ", or first run 'etcdctl member update ",
+                            absl::Hex(raft::PublicIdOf(known.membership, known.node)),
+                            " --peer-urls ", settings.peers_use_tls() ? "https://" : "http://",
+                            address, "'")
+             : absl::StrCat(flag, ", or first run 'lockstepctl member update ", known.node.value,
+                            " --peer-address ", address, "'");
+}
+
 std::vector<std::string> InitialPeers(const Settings& settings) {
   std::vector<std::string> peers;
   peers.reserve(settings.members.size());
@@ -196,16 +250,20 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
   const std::string own =
       (IsDialable(configured) && !settings.etcd ? configured : settings.advertised_peer_address())
           .ToString();
-  if (!settings.auto_move && !matcher.IsSame(own, self->peer_address)) {
+  const bool is_new_address =
+      own != known->last_run.peer_address && !matcher.IsSame(own, self->peer_address);
+  if (const std::string doubt = is_new_address ? WhyNoMove(files, settings, *known) : "";
+      !doubt.empty() && !IsMoveConfirmed(launcher, settings, *known, own, matcher)) {
     if (!matcher.status().ok()) {
       return StartFailure{ExitCode::kFailure, std::string(matcher.status().message())};
     }
-    return DataFailure(
-        absl::StrCat(settings.data_dir, ": belongs to node ", known->node.value, " at ",
-                     self->peer_address, ", but this node's peer address is ", own,
-                     ". If the member has moved and will never run at its old address again, "
-                     "start once with auto-move on; if it has not, give the listed address as "
-                     "advertise-peer"));
+    return DataFailure(absl::StrCat(
+        settings.data_dir, ": ", doubt, " node ", known->node.value, " at ", self->peer_address,
+        ", whose place this node would take from ", own,
+        ". If the member has moved and will never run at its old address again, ",
+        DescribeMove(settings, *known, own),
+        ". If it has not, advertise the listed address. To make a separate cluster of the "
+        "directory, run 'lockstepctl recover' on it"));
   }
   const std::string marker =
       absl::StrCat("only a copy of the data of the node at ", self->peer_address);
@@ -226,6 +284,30 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
                    known->node.value, ", which runs or was replaced at ", self->peer_address,
                    ". To make a separate cluster of it, run 'lockstepctl recover' on it",
                    marked.ok() ? "" : "; ", marked.message()));
+}
+
+std::string WhyOthersAreLive(Launcher& launcher, const Settings& settings,
+                             const raft::Membership& membership, NodeId self) {
+  std::set<NodeId> running;
+  for (const auto& [id, member] : membership.members) {
+    const std::optional<v1::StatusResponse> status =
+        id == self ? std::nullopt : QueryPeer(launcher, settings, member.peer_address);
+    if (!status) {
+      continue;
+    }
+    // The leader may be of a cluster that was forced there before, so the origins need not match.
+    const bool is_same_cluster = Origin{status->origin()} == membership.origin;
+    if (status->leader_id() != 0 && !(is_same_cluster && NodeId{status->leader_id()} == self)) {
+      return absl::StrCat("the member at ", member.peer_address, " has a leader");
+    }
+    if (is_same_cluster) {
+      running.insert(NodeId{status->node_id()});
+    }
+  }
+  const bool have_quorum = !running.empty() && raft::ReachedByQuorum(membership, [&](NodeId id) {
+    return running.contains(id);
+  });
+  return have_quorum ? "a quorum of the other members is running" : "";
 }
 
 absl::Status ChoosePredecessor(net::Environment& environment, const Settings& settings,

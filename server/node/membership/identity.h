@@ -3,12 +3,13 @@
 // A member is one data directory at one peer address, and its cluster's member list records both. A name and its IP
 // address are one peer address (server/node/base/address_matcher.h).
 //
-//   1. A directory with data is the member that it names. At another address than the listed one it has moved, unless
-//      that member or its replacement runs there: then it is a copy, and never starts.
+//   1. A directory with data is the member that it names. At another address than the listed one it has moved, if it
+//      is the very directory and its settings agree with the member list, or if an operator says so. But if that
+//      member or its replacement runs at the listed address, the directory is a copy, and never starts.
 //   2. A directory that is empty, corrupt or outdated is no member. Without an operator, it replaces only the member
 //      that is listed at its own address and does not run. Its files stay in place until a leader has accepted that.
 //   3. An empty directory bootstraps a cluster only if nothing shows that one exists or existed: no member that it
-//      finds or that connects to it, and no backup.
+//      finds or that connects to it, and no backup. Every listed member must answer (raft::Config::unanimous_bootstrap).
 //   4. A cluster that was bootstrapped or restored at the addresses of another one's members stops serving once one
 //      of the other members reaches it.
 
@@ -36,9 +37,14 @@
 namespace lockstep::server {
 
 // Rule 1, before a start. `configured` is the node's peer address by its settings alone. Unless that is the listed
-// one, this queries the listed address, and blocks for up to two seconds.
+// one, this queries the listed addresses, and blocks for up to a second for each that does not respond.
 std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& settings,
                                          const Address& configured);
+
+// Returns why the members of `membership` other than `self` can do without it, or "" if they seem to have lost their
+// quorum. Blocks for up to a second for each that does not respond.
+std::string WhyOthersAreLive(Launcher& launcher, const Settings& settings,
+                             const raft::Membership& membership, NodeId self);
 
 // Rule 2: sets the member that `request` replaces, from the status of the node that is to receive it. On entry the
 // request of a repair replaces the node's previous ID, and that of an auto-join none.

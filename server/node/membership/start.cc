@@ -85,13 +85,34 @@ void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
   }
 }
 
-// Implements etcd's --force-new-cluster. Does nothing if the node is already the only member, so that a flag that is
-// left in place does not cost a copy and a revision bump at each start.
-absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLog* log) {
+// This file has the ID of the cluster, as long as every start since its creation has had --force-new-cluster.
+constexpr char kForcedName[] = "forced";
+
+std::string ForcedMarkOf(ClusterId cluster) {
+  return absl::StrCat("cluster ", cluster.value, "\n");
+}
+
+// Implements etcd's --force-new-cluster. A flag that is left in place does nothing: it would cost a copy and a revision
+// bump at each start, and later split this member off those that were added.
+absl::Status ForceNewCluster(Launcher& launcher, const Settings& settings) {
+  const Host host = launcher.host();
+  EventLog* const log = &launcher.log();
   const std::filesystem::path directory = settings.data_dir;
   const bool is_unfinished = MayExist(host.files, directory / kRecoveryMarkerName);
   if (!is_unfinished && !MayExist(host.files, directory / kMemberFileName)) {
     return absl::OkStatus();  // without data, or recovered and not started since
+  }
+  if (!is_unfinished && MayExist(host.files, directory / kForcedName)) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string mark,
+                              ReadFile(host.files, directory / kForcedName));
+    const std::optional<MemberFile> known = ReadMemberFile(host.files, directory, log);
+    if (known && mark == ForcedMarkOf(known->cluster)) {
+      log->Write(LogLevel::kWarning, "new-cluster-not-forced",
+                 {Field("reason",
+                        "--force-new-cluster acts only once: remove it. To use it again, "
+                        "start once without it, or run 'lockstepctl recover'")});
+      return absl::OkStatus();
+    }
   }
   if (!settings.wal_dir.empty() && !is_unfinished) {  // it may have been moved
     LOCKSTEP_RETURN_IF_ERROR(OpenWalDirectory(host, directory, settings.wal_dir).status());
@@ -106,6 +127,13 @@ absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLo
   if (plan.members.members.size() == 1 && plan.members.Find(plan.node) != nullptr) {
     return absl::OkStatus();
   }
+  if (const std::string live = WhyOthersAreLive(launcher, settings, plan.members, plan.node);
+      !live.empty()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        live,
+        ", so two clusters would accept writes. Start without the flag, or stop the other "
+        "members first. To make a separate cluster of a copy, run 'lockstepctl recover' on it"));
+  }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::filesystem::path copy, Recover(host, options));
   log->Write(LogLevel::kWarning, "new-cluster-forced", {Field("old_files", copy.string())});
   return absl::OkStatus();
@@ -115,8 +143,21 @@ bool ForcesNewCluster(const Settings& settings) {
   return settings.etcd && settings.etcd->forces_new_cluster;
 }
 
+// Must run before the node starts, after which members can be added.
+absl::Status RecordForcing(FileSystem& files, const Settings& settings) {
+  const std::filesystem::path path = std::filesystem::path(settings.data_dir) / kForcedName;
+  if (!ForcesNewCluster(settings)) {
+    return MayExist(files, path) ? RemoveAll(files, path) : absl::OkStatus();
+  }
+  const std::string mark = ForcedMarkOf(settings.cluster_id());
+  return ReadFile(files, path).value_or("") == mark ? absl::OkStatus()
+                                                    : ReplaceFile(files, path, mark);
+}
+
 // Must run before a join or a bootstrap, which could create an empty node beside the intended data.
-absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, EventLog* log) {
+absl::Status PrepareDataDirectory(Launcher& launcher, const Settings& settings) {
+  const Host host = launcher.host();
+  EventLog* const log = &launcher.log();
   const std::filesystem::path directory = settings.data_dir;
   if (const absl::Status found = host.files.Stat(directory / ".").status();
       !found.ok() && !absl::IsNotFound(found)) {
@@ -127,7 +168,7 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
       return absl::FailedPreconditionError(absl::StrCat(
           settings.data_dir, ": 'lockstepctl recover' was interrupted: run it again to finish"));
     }
-    LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(host, settings, log));
+    LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(launcher, settings));
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, directory));
   LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
@@ -198,12 +239,12 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
   if (settings->bootstraps()) {
     SetAdvertised(host.files, NodeId(), settings, log);
   }
-  if (const absl::Status prepared = PrepareDataDirectory(host, *settings, log); !prepared.ok()) {
+  if (const absl::Status prepared = PrepareDataDirectory(launcher, *settings); !prepared.ok()) {
     return DataFailure(prepared);
   }
   LearnPeerAddress(host, settings, log);
   if (const absl::Status forced =
-          ForcesNewCluster(*settings) ? ForceNewCluster(host, *settings, log) : absl::OkStatus();
+          ForcesNewCluster(*settings) ? ForceNewCluster(launcher, *settings) : absl::OkStatus();
       !forced.ok()) {
     return DataFailure(absl::StrCat("--force-new-cluster: ", forced.message()));
   }
@@ -245,6 +286,9 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     if (settings->etcd) {
       if (const absl::Status linked = LinkMemberDirectory(host, settings->data_dir); !linked.ok()) {
         return DataFailure(linked);
+      }
+      if (const absl::Status recorded = RecordForcing(host.files, *settings); !recorded.ok()) {
+        return DataFailure(recorded);
       }
     }
     const std::optional<StartFailure> failure = launcher.StartNode(*settings);

@@ -141,6 +141,12 @@ std::string DescribeMissing(const PeerLinkStats& link) {
                       link.error.empty() ? "" : absl::StrCat(" (", link.error, ")"));
 }
 
+bool IsFirstStart(const Settings& settings, const Status& status) {
+  const raft::Member* const self = status.membership.membership.Find(status.id);
+  return !settings.allow_empty_cluster && status.last_index == Index() && self != nullptr &&
+         self->incarnation == Incarnation();
+}
+
 Diagnostic DiagnoseNoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
   const raft::Membership& membership = status.membership.membership;
   if (membership.members.empty()) {
@@ -235,6 +241,11 @@ std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& sta
     diagnostics.push_back(DiagnoseNoMajority(status, links));
     if (status.is_replaying && status.last_index != Index()) {
       absl::StrAppend(&diagnostics.back().text, "; ", kStateUnconfirmed);
+    }
+    if (IsFirstStart(settings, status)) {
+      absl::StrAppend(&diagnostics.back().text,
+                      "; a first start needs all listed members, because a missing one may have "
+                      "the data: start them, or set allow-empty-cluster if the cluster is new");
     }
   }
   return diagnostics;

@@ -68,6 +68,24 @@ std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
   return node.config().election_timeout * 2;
 }
 
+bool NeedsLeader(const RequestBody& body) {
+  const auto* const read = std::get_if<Read>(&body);
+  return read == nullptr || read->consistency != Consistency::kSerializable;
+}
+
+// Whether the request must not complete before the member list describes this member. The correction itself is a
+// membership change, which may need a login. A request that the replica refuses at once need not wait either.
+bool AwaitsListing(const Dispatcher::ClientRequest& request, const Replica& replica) {
+  return NeedsLeader(request.body) &&
+         !std::holds_alternative<raft::MembershipChange>(request.body) &&
+         !std::holds_alternative<kv::LogIn>(request.body) &&
+         (request.waits_for_leader || replica.node().leader() != NodeId());
+}
+
+Refusal NoLeaderRefusal() {
+  return {.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"};
+}
+
 ReplyCallback SetterOf(const Promise<ReplyResult>& result) {
   return [result](ReplyResult reply, const MemoryHold&) { result.Set(std::move(reply)); };
 }
@@ -221,6 +239,12 @@ bool Dispatcher::CanRead(Duration timeout) {
                             : unserved == nullptr || *unserved == Unserved::kQueueFull;
 }
 
+void Dispatcher::SetListed(bool is_listed) {
+  if (is_listed_.exchange(is_listed) != is_listed && is_listed) {
+    GetStatus([](const Status*) {});  // wakes the core thread, which starts the held requests
+  }
+}
+
 AdmissionCounts Dispatcher::admission() const {
   return {.requests = paced_.requests + unpaced_.requests,
           .request_bytes = paced_.bytes + unpaced_.bytes + background_.bytes,
@@ -238,6 +262,11 @@ std::optional<Request> Dispatcher::Accept(ClientRequest&& request, const Replica
         replica.machine().auth().Resolve(request.credentials).name.substr(0, kLabelBytesMax);
   }
   const Instant now = environment_.Now();
+  if ((!is_listed_ || !held_.empty()) && AwaitsListing(request, replica)) {
+    request.queued_at = now;
+    held_.push_back(std::move(request));
+    return std::nullopt;
+  }
   if (!scheduler_->CanStart(request) || Buggify(BuggifyPoint::kQueueRequest)) {
     request.queued_at = now;
     scheduler_->Enqueue(std::move(request));
@@ -248,6 +277,11 @@ std::optional<Request> Dispatcher::Accept(ClientRequest&& request, const Replica
 }
 
 std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
+  if (is_listed_) {
+    for (ClientRequest& request : std::exchange(held_, {})) {
+      scheduler_->Enqueue(std::move(request));
+    }
+  }
   for (const ClientRequest& request : scheduler_->TakeExpired(now)) {
     refused_.fetch_add(1);
     FailWaiting(request, Unserved::kQueueFull);
@@ -281,29 +315,34 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
   scheduler_->RemoveIdleLanes(now);
   const bool has_leader = replica.node().leader() != NodeId();
   for (const ClientRequest& request : scheduler_->TakeWaitingIf([&](const ClientRequest& each) {
-         const auto* const read = std::get_if<Read>(&each.body);
-         const bool needs_leader =
-             read == nullptr || read->consistency != Consistency::kSerializable;
          return each.cancellation.is_canceled() ||
-                (needs_leader && !has_leader && each.stuck_timeout != Duration() &&
+                (NeedsLeader(each.body) && !has_leader && each.stuck_timeout != Duration() &&
                  now >= each.queued_at + each.stuck_timeout);
        })) {
     if (request.cancellation.is_canceled()) {
       FailWaiting(request, Unserved::kQueueFull);
     } else {
-      FailWaiting(
-          request,
-          Refusal{.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"});
+      FailWaiting(request, NoLeaderRefusal());
+    }
+  }
+  for (ClientRequest& request : std::exchange(held_, {})) {
+    if (request.cancellation.is_canceled() || now >= request.deadline ||
+        (request.stuck_timeout != Duration() && now >= request.queued_at + request.stuck_timeout)) {
+      FailWaiting(request, NoLeaderRefusal());
+    } else {
+      held_.push_back(std::move(request));
     }
   }
   return scheduler_->FindCanceled(now, WritesAreLostAfter(replica),
                                   [&replica](RequestId id) { return replica.MayBeStuck(id); });
 }
 
-bool Dispatcher::has_waiting_requests() const { return scheduler_->has_waiting(); }
+bool Dispatcher::has_waiting_requests() const {
+  return scheduler_->has_waiting() || (!held_.empty() && is_listed_);
+}
 
 bool Dispatcher::has_requests_in_flight() const {
-  return scheduler_->has_in_flight() || scheduler_->has_waiting();
+  return scheduler_->has_in_flight() || scheduler_->has_waiting() || !held_.empty();
 }
 
 Duration Dispatcher::TimeWithoutLeader() const {
@@ -317,6 +356,7 @@ void Dispatcher::Publish(const Replica& replica) {
   if (has_leader_ != (leaderless_since_.load() == Instant::Never())) {
     leaderless_since_ = has_leader_ ? Instant::Never() : environment_.Now();
   }
+  member_id_base_ = raft::IdBaseOf(replica.node().membership().membership);
   revision_ = replica.machine().revision().value;
   is_cluster_current_ = replica.machine().rules() >= raft::kRulesWithCompressedValues;
   auth_is_enabled_ = replica.may_require_auth();
@@ -452,6 +492,9 @@ void Dispatcher::AbandonInFlight() {
     query.done(false);
   }
   for (ClientRequest& request : scheduler_->TakeExpired(Instant::Never())) {
+    Reject(request);
+  }
+  for (ClientRequest& request : std::exchange(held_, {})) {
     Reject(request);
   }
   for (const ReplyCallback& done : scheduler_->Abandon()) {

@@ -198,6 +198,11 @@ class Dispatcher {
   // Stops the node, as when the core thread itself finds corruption in state.db.
   void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }
 
+  // While the member list may not describe this member, requests that need a leader wait: a client that is served may
+  // take its endpoints from that list next.
+  void SetListed(bool is_listed);
+  bool is_listed() const { return is_listed_; }
+
   // Reports the free disk space to the replica, which also learns it with each write.
   virtual void PollDiskSpace(Execution execution) = 0;
 
@@ -209,6 +214,8 @@ class Dispatcher {
   }
   // The replica's current term.
   Term term() const { return {term_.load()}; }
+  // See raft::IdBaseOf().
+  std::uint64_t member_id_base() const { return member_id_base_; }
   // Whether the replica knows a leader.
   bool has_leader() const { return has_leader_; }
   // How long the replica has known no leader; zero if it knows one.
@@ -356,6 +363,7 @@ class Dispatcher {
 
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;
+  std::vector<ClientRequest> held_;  // until is_listed()
   Instant next_cancellation_;
   std::deque<Inspection> inspections_;
   Instant next_inspection_;
@@ -372,6 +380,8 @@ class Dispatcher {
   std::atomic<std::uint64_t> standby_term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
   std::atomic<std::uint64_t> value_file_bytes_ = 0;
+  std::atomic<std::uint64_t> member_id_base_ = 0;
+  std::atomic<bool> is_listed_ = true;
   std::atomic<bool> has_leader_ = false;
   std::atomic<Instant> leaderless_since_ = Instant::Never();
   std::atomic<bool> auth_is_enabled_ = true;  // assumed until the first Publish()

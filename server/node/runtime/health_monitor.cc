@@ -34,7 +34,10 @@ std::string WhyNotServing(const ServiceContext& node, const std::optional<Status
   // An alarm or a fence applies to all members, and the request that ends it must reach one.
   std::erase(problems, HealthProblem::kFenced);
   std::erase(problems, HealthProblem::kCorruptAlarm);
-  return problems.empty() ? "" : NameOf(problems.front());
+  if (!problems.empty()) {
+    return NameOf(problems.front());
+  }
+  return node.dispatcher->is_listed() ? "" : "not in the member list yet";
 }
 
 }  // namespace

@@ -71,13 +71,19 @@ std::vector<Setting> MakeSettings() {
              "aside and is rebuilt from its peers. With 'off' it refuses to start.")
           .OnceMember(&NoOverride),
       Either("auto-move", "Node", kOn, kOff, &S::auto_move,
-             "Start at another peer address than the one in the member list, as a member that has "
-             "moved. With 'off' the node refuses, so that a copied or misplaced volume cannot "
-             "take a member's place.")
+             "Let a member start at a new peer address on its own data directory. A copy of the "
+             "files always needs moved-from, but a clone of the whole volume looks like the "
+             "original: with 'off', every move needs it.")
+          .OnceMember(&NoOverride),
+      Listen(
+          "moved-from", "Node", "none", &S::moved_from,
+          "Previous peer address of a member that has moved, and will never run there again. "
+          "Needed for one start if its files were copied. The host 0.0.0.0 stands for any address.")
           .OnceMember(&NoOverride),
       Either("allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
-             "Bootstrap an empty cluster although backup-dir holds backups, and without asking the "
-             "listed nodes first. A running member of the lost cluster still expels the node.")
+             "Bootstrap an empty cluster with a majority of the listed members instead of all, and "
+             "although backup-dir holds backups. A running member of a lost cluster still expels "
+             "the node.")
           .OnceMember(&NoOverride),
       MemberList("peer", "Node", &S::members,
                  "ID, peer address and client address of a member. Give it once for each member, "

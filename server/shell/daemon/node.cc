@@ -65,6 +65,7 @@ class Node::Impl {
       return *failure;
     }
     runtime_ = std::get<std::unique_ptr<ReplicaRuntime>>(std::move(started));
+    runtime_->driver().SetListed(false);  // until the AddressKeeper has checked the member list
     if (Failure failure = StartEndpoints()) {
       return failure;
     }
@@ -82,10 +83,10 @@ class Node::Impl {
                                 kCertificateReloadInterval, PeriodicTask::First::kImmediately,
                                 [this] { certificates_->Poll(); });
     }
-    std::vector<PortWatch::Port> ports = {{"listen-peer", addresses_.peer}};
-    if (addresses_.client.port != 0) {  // else clients have only Unix sockets
-      ports.push_back({"listen-client", addresses_.client});
-    }
+    std::vector<PortWatch::Port> ports = {{"listen-peer", addresses_.peer},
+                                          {"listen-client", addresses_.client}};
+    // Such a port has only Unix sockets.
+    std::erase_if(ports, [](const PortWatch::Port& port) { return port.address.port == 0; });
     port_watch_ = std::make_unique<PortWatch>(
         ports, kPortProbeInterval, [this](const PortWatch::Port& port, bool has_responded) {
           log_.Write(LogLevel::kError, "port-silent",
@@ -104,7 +105,7 @@ class Node::Impl {
     const std::optional<Status> status = runtime_->driver().GetStatusNow(Seconds(1));
     const raft::Member* const self =
         status ? status->membership.membership.Find(settings_.node_id) : nullptr;
-    if (self == nullptr) {
+    if (self == nullptr || !runtime_->driver().is_listed()) {
       return false;
     }
     const std::optional<Contact> contact = ParseContact(self->client_address);

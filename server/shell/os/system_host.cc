@@ -63,7 +63,8 @@ absl::StatusOr<FileInfo> ToFileInfo(int result, const struct stat& found, const 
                   .size = static_cast<std::uint64_t>(found.st_size),
                   .modified = FileTime(found.st_mtim.tv_sec, found.st_mtim.tv_nsec),
                   .owner = {.user = found.st_uid, .group = found.st_gid},
-                  .mode = found.st_mode & 07777};
+                  .mode = found.st_mode & 07777,
+                  .inode = found.st_ino};
 }
 
 class PosixFile final : public File, public DirectoryLock {

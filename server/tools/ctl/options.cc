@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
 #include "server/tools/ctl/command.h"
@@ -46,6 +47,13 @@ absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text)
   std::vector<std::string> endpoints;
   for (absl::string_view part : absl::StrSplit(text, ',')) {
     const std::string endpoint(absl::StripAsciiWhitespace(part));
+    // gRPC would take the beginning of a relative path after "//" for a host.
+    if (absl::string_view path = endpoint;
+        (absl::ConsumePrefix(&path, "unix://") || absl::ConsumePrefix(&path, "unix:")) &&
+        !path.empty()) {
+      endpoints.push_back(absl::StrCat("unix:", path));
+      continue;
+    }
     LOCKSTEP_RETURN_IF_ERROR(Annotate("--endpoints", ParseAddress(endpoint).status()));
     endpoints.push_back(endpoint);
   }
@@ -91,7 +99,7 @@ void UnescapeValues(CLI::App* app) {
 
 void AddGlobalFlags(CLI::App& app, GlobalFlags* arguments) {
   app.add_option("--endpoints", arguments->endpoints,
-                 "Client addresses of members, separated by commas.")
+                 "Client addresses of members, or unix:PATH, separated by commas.")
       ->type_name("HOST:PORT,...")
       ->default_str(DefaultEndpoint())
       ->envname("LOCKSTEP_ENDPOINTS");

@@ -39,7 +39,8 @@ void Status(ApiStep& step, const pb::StatusRequest&, pb::StatusResponse& respons
   response.set_raftindex(std::clamp(seen.raftindex(), step.after.index.value,
                                     step.after.reference.last_index().value));
   response.set_raftterm(is_healthy ? seen.header().raft_term() : seen.raftterm());
-  response.set_leader(is_healthy ? step.call.leader.value : seen.leader());
+  response.set_leader(is_healthy ? raft::PublicIdOf(*step.call.members, step.call.leader)
+                                 : seen.leader());
   response.set_islearner(is_healthy ? !step.call.members->IsVoter(step.call.member)
                                     : seen.islearner());
   if (response.leader() == 0) {
@@ -153,9 +154,9 @@ void MemberList(ApiStep& step, const pb::MemberListRequest& request,
   step.RequirePermission({{Need::kUser}});
   response.mutable_header()->clear_revision();
   *response.mutable_members() = step.Observed(response).members();
-  const auto is_same = [](const pb::Member& a, const auto& b) {
-    return a.id() == b.first.value && a.islearner() == (b.second.learner && !b.second.promote) &&
-           a.peerurls_size() == 1;
+  const auto is_same = [&step](const pb::Member& a, const auto& b) {
+    return a.id() == raft::PublicIdOf(*step.call.members, b.first) &&
+           a.islearner() == (b.second.learner && !b.second.promote) && a.peerurls_size() == 1;
   };
   step.Expect(step.call.members == nullptr ||
                   std::ranges::equal(response.members(), step.call.members->members, is_same),

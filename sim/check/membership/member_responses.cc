@@ -10,7 +10,7 @@ namespace lockstep::sim {
 namespace {
 
 // Ignores addresses, because a node also reports those from its own settings.
-bool IsSameMember(const v1::Member& reported,
+bool IsSameMember(const v1::Member& reported, const raft::Membership& /*all*/,
                   const std::pair<const NodeId, raft::Member>& committed) {
   const auto& [id, member] = committed;
   return reported.node_id() == id.value &&
@@ -21,17 +21,18 @@ bool IsSameMember(const v1::Member& reported,
          reported.incarnation() == member.incarnation.value;
 }
 
-bool IsSameMember(const etcdserverpb::Member& reported,
+bool IsSameMember(const etcdserverpb::Member& reported, const raft::Membership& all,
                   const std::pair<const NodeId, raft::Member>& committed) {
   const auto& [id, member] = committed;
-  return reported.id() == id.value && reported.islearner() == (member.learner && !member.promote) &&
+  return reported.id() == raft::PublicIdOf(all, id) &&
+         reported.islearner() == (member.learner && !member.promote) &&
          reported.peerurls_size() == 1 && reported.peerurls(0) == "http://" + member.peer_address;
 }
 
 template <class Members>
 bool ListsMembers(const Members& reported, const raft::Membership& committed) {
-  return std::ranges::equal(reported, committed.members, [](const auto& one, const auto& other) {
-    return IsSameMember(one, other);
+  return std::ranges::equal(reported, committed.members, [&](const auto& one, const auto& other) {
+    return IsSameMember(one, committed, other);
   });
 }
 
@@ -76,9 +77,10 @@ void MemberResponses::Succeeded(
 }
 
 // A leader that was deposed may still respond, so any committed configuration counts.
-void MemberResponses::Failed(const net::CallStatus& status, NodeId id) const {
+void MemberResponses::Failed(const net::CallStatus& status, std::uint64_t public_id) const {
   using Code = absl::StatusCode;
   const auto explains = [&](const raft::Membership& members) {
+    const NodeId id = raft::NodeOfPublicId(members, public_id);
     const raft::Member* const member = members.Find(id);
     if (status.text.ends_with("member not found")) {
       return status.code == Code::kNotFound && member == nullptr;

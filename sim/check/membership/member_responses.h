@@ -28,7 +28,7 @@ class MemberResponses {
   void Succeeded(const v1::MembersResponse& response) const;
   void Succeeded(const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const;
   // Checks an error of etcd's API for a well-formed request about member `id`.
-  void Failed(const net::CallStatus& status, NodeId id) const;
+  void Failed(const net::CallStatus& status, std::uint64_t public_id) const;
 
  private:
   template <class... Words>

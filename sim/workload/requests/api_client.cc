@@ -51,7 +51,8 @@ void CheckResponder(const User& user, const CallStart& start,
                  header);
   };
   if (const auto* const etcd = dynamic_cast<const pb::ResponseHeader*>(&header)) {
-    check(etcd->member_id(), etcd->cluster_id(), etcd->raft_term());
+    check(raft::NodeOfPublicId(user.world.judge.committed_membership(), etcd->member_id()).value,
+          etcd->cluster_id(), etcd->raft_term());
   } else {
     const auto& native = dynamic_cast<const v1::ResponseHeader&>(header);
     check(native.node_id(), native.cluster_id(), native.term());

@@ -133,14 +133,14 @@ def test_copied_volume_does_not_replace_its_member(cluster):
     copy_volume(original, copy.data_dir)
     cluster.put('b', 'after the copy')
     before = wait_settled(cluster)
-    for flags, reason in ((('--auto-move=off',), 'start once with auto-move on'), ((), 'is a copy of')):
-        assert start(copy, *flags, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY and reason in copy.log()
+    assert start(copy, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY and 'start once with --moved-from' in copy.log()
+    moved = f'--moved-from={original.peer}'
+    assert start(copy, moved, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY and 'which runs' in copy.log()
     original.stop()
-    assert start(copy, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY
-    assert copy.log(all_starts=True).count('is a copy of') == 2
+    assert start(copy, moved, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY and 'which runs' in copy.log()
     # A corrupt copy is refused too, without any contact with the original.
     (copy.data_dir / 'diverged').write_text('corrupt data')
-    start(copy, '--advertise-peer', copy.peer, first=4).wait_log(f'is listed at {original.peer}')
+    start(copy, moved, '--advertise-peer', copy.peer, first=4).wait_log(f'is listed at {original.peer}')
     assert copy.get('a') is False
     copy.stop()
     start(original)

@@ -94,7 +94,7 @@ def test_snapshot_stops_at_the_reserve_until_the_data_is_deleted(new_cluster):
                                     '--snapshot-kept-ms=600000'])
     small = cluster[3]
     for member in cluster.others(small):
-        member.start()
+        member.start('--allow-empty-cluster=on')
     call = Client(cluster.leader())
     for number in range(30):
         call('Put', key=b'%d' % number, value=random.Random(number).randbytes(MIB))

@@ -68,7 +68,7 @@ def test_cleanly_stopped_member_serves_local_reads_without_a_quorum(cluster):
 
 def test_leases_are_granted_after_the_first_leader_crashes(cluster):
     majority = cluster.members[:2]
-    start(majority)
+    start(majority, '--allow-empty-cluster=on')
     wait('a leader', lambda: cluster[1].request('GET', '/readyz').status == 200)
     cluster.kill()
     start(majority)

@@ -71,7 +71,7 @@ def test_empty_members_do_not_bootstrap_beside_a_standalone_member(cluster, stan
 
 
 def test_standalone_member_stays_out_of_a_cluster_that_bootstrapped_without_it(cluster, standalone):
-    others = [member.start(wait=False) for member in cluster.others(standalone)]
+    others = [member.start('--allow-empty-cluster=on', wait=False) for member in cluster.others(standalone)]
     cluster.put('new', 'y')
     expect_separate_cluster(standalone.start())
     for member in others:

@@ -43,6 +43,8 @@ class MonitoredCluster(Cluster):
 
     def launch(self, *flags, nodes=(1, 2, 3), peers=None, **options):
         """Starts `nodes` without waiting. They are also the initial members, unless `peers` is given."""
+        if peers:
+            flags += ('--allow-empty-cluster=on',)  # the others may start later
         for node in nodes:
             self[node].start(f'--listen-metrics=127.0.0.1:{self[node].spare_port}', *flags, wait=False,
                              peers=[self[peer] for peer in peers or nodes], **options)

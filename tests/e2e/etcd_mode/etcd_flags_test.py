@@ -221,7 +221,7 @@ def test_advice_about_volumes_applies_to_etcd_mode(cluster):
     assert 'etcdctl member add' in member.log() and '--join' not in member.log(all_starts=True)
     assert not (cluster.directory / 'empty/log.db').exists(), 'it must not have bootstrapped'
     member.peer_port = member.spare_port
-    assert 'auto-move on' in member.run('--lockstep-settings=auto-move=off', code=3).stderr.splitlines()[-1]
+    assert 'moved-from=' in member.run('--lockstep-settings=auto-move=off', code=3).stderr.splitlines()[-1]
     member.run('--check-config', '--lockstep-settings=allow-empty-cluster=on')
 
 

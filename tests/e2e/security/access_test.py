@@ -259,5 +259,6 @@ def test_member_changes_follow_the_peer_scheme(etcd_cluster, etcd_member):
     for member in etcd_cluster:  # one of them forwards to the leader
         assert 'Peer URLs already exists' in etcdctl(member, *add).stderr
     assert 'requires peer TLS' in etcdctl(plaintext, *add).stderr
-    assert 'requires peer TLS' in etcdctl(plaintext, 'member', 'update', '1', add[-1]).stderr
+    member_id = etcdctl(plaintext, 'member', 'list').stdout.partition(',')[0]
+    assert 'requires peer TLS' in etcdctl(plaintext, 'member', 'update', member_id, add[-1]).stderr
     assert 'hunter2' not in plaintext.log()

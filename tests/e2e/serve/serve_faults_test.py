@@ -195,7 +195,7 @@ def test_each_member_can_be_replaced(serve):
     for number in 1, 2, 3:
         cluster.inject(f'new-member node={number} for=1')
         cluster.control('advance', '60s')
-    assert sorted(each['ID'] for each in cluster[1].call('cluster/member/list')['members']) == ['4', '5', '6']
+    assert sorted(int(each['ID']) & 0xff for each in cluster[1].call('cluster/member/list')['members']) == [4, 5, 6]
     assert [member.contents() for member in cluster] == [{'k': 'v'}] * 3
 
 

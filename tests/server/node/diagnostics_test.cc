@@ -59,6 +59,7 @@ TEST(DiagnosticsTest, NoneWhileThereIsALeader) {
 TEST(DiagnosticsTest, NamesDisconnectedVoters) {
   DiagnosedNode node{1, 2, 3};
   node.status.leader = NodeId();
+  node.status.last_index = {5};
   node.links = {{.peer = {2}, .addresses = {"n2:1", "m2:1"}, .error = "Connection refused"},
                 {.peer = {3}, .addresses = {"n3:1"}, .connected = true}};
   EXPECT_EQ(node.Text(),

@@ -74,10 +74,10 @@ TEST(IgnoredSettingsTest, ReportsEachSettingWithoutEffect) {
 
 // A new setting of the groups Node and Joining needs either a case above or an entry in `always`.
 TEST(IgnoredSettingsTest, EverySettingIsClassified) {
-  const std::set<std::string> always = {"cluster-name",   "data-dir",           "repair",
-                                        "discover",       "discovery-srv",      "dns-server",
-                                        "advertise-peer", "advertise-client",   "auto-join",
-                                        "auto-move",      "allow-empty-cluster"};
+  const std::set<std::string> always = {
+      "cluster-name",  "data-dir",   "repair",         "discover",
+      "discovery-srv", "dns-server", "advertise-peer", "advertise-client",
+      "auto-join",     "auto-move",  "moved-from",     "allow-empty-cluster"};
   for (const Setting& setting : AllSettings()) {
     const std::string group = setting.group;
     if (group != "Node" && group != "Joining") {

@@ -114,10 +114,10 @@ std::vector<std::string> QualifiedNames(const std::string& type, const std::stri
 
 FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_interval,
        disk_stall_timeout, retransmit_timeout, snapshot_timeout, fast_failover, early_election,
-       lease_reads, clock_drift_ppm, append_entries_max, append_bytes_max, appends_in_flight_max,
-       window_bytes_min, held_messages_max, uncommitted_bytes_max, entries_retained,
-       entries_retained_bytes, snapshot_part_bytes, snapshot_bytes_per_second, snapshot_kept,
-       snapshot_log_bytes_max, snapshot_log_growth_max, spills_log, spill_bytes_max)
+       unanimous_bootstrap, lease_reads, clock_drift_ppm, append_entries_max, append_bytes_max,
+       appends_in_flight_max, window_bytes_min, held_messages_max, uncommitted_bytes_max,
+       entries_retained, entries_retained_bytes, snapshot_part_bytes, snapshot_bytes_per_second,
+       snapshot_kept, snapshot_log_bytes_max, snapshot_log_growth_max, spills_log, spill_bytes_max)
 FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, request_bytes_max,
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
@@ -190,7 +190,9 @@ TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
     never_differ = never_differ.value_or(constant);
     std::erase_if(*never_differ, [&](const std::string& name) { return !constant.contains(name); });
   }
-  const std::set<std::string> identity = {"raft::Config.cluster", "raft::Config.incarnation"};
+  // The last one follows from the server's flags, and the volume drill varies those.
+  const std::set<std::string> identity = {"raft::Config.cluster", "raft::Config.incarnation",
+                                          "raft::Config.unanimous_bootstrap"};
   std::erase_if(*never_differ, [](const std::string& name) {
     return name.starts_with("kv::Bounds.") || name == "ReplicaConfig.state_machine";
   });

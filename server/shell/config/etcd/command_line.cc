@@ -64,6 +64,13 @@ bool HasTls(const std::vector<Url>& urls) {
   return std::any_of(urls.begin(), urls.end(), [](const Url& url) { return url.is_encrypted; });
 }
 
+// Stands for a port that has only Unix sockets.
+Address NoTcpAddress() { return {"localhost", 0}; }
+
+Address TcpAddressOf(const Url& url) {
+  return url.socket_path.empty() ? url.address : NoTcpAddress();
+}
+
 std::optional<Address> FirstTcpAddress(const std::vector<Url>& urls) {
   const auto found = std::find_if(urls.begin(), urls.end(),
                                   [](const Url& url) { return url.socket_path.empty(); });
@@ -216,7 +223,7 @@ class Translation {
 
   // Requires at least one URL, and the same scheme for all.
   absl::StatusOr<std::vector<Url>> PeerUrlsOf(std::string_view flag) {
-    absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseUrl);
+    absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseClientUrl);
     if (urls.ok() && urls->empty()) {
       return FlagError(flag, "a URL is required");
     }
@@ -242,7 +249,7 @@ class Translation {
       }
       all->push_back(url);
     }
-    *first = FirstTcpAddress(*all).value_or(Address{"localhost", 0});
+    *first = FirstTcpAddress(*all).value_or(NoTcpAddress());
     return all->empty() ? FlagError(flag, "a URL is required") : absl::OkStatus();
   }
 
@@ -375,13 +382,17 @@ class Translation {
     LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Url> advertised,
                               PeerUrlsOf("initial-advertise-peer-urls"));
     const Url& chosen = ChoosePeerUrl(advertised);
+    if (advertised.size() > 1 && !chosen.socket_path.empty()) {
+      return FlagError("initial-advertise-peer-urls", "a Unix socket must be the only URL");
+    }
     if (advertised.size() > 1) {
       etcd().notes.push_back(
           absl::StrCat("of --initial-advertise-peer-urls, peers use only ", chosen.ToString()));
     }
-    settings_.listen_peer = listen.front().address;
+    settings_.listen_peer = FirstTcpAddress(listen).value_or(NoTcpAddress());
     settings_.peer_urls = listen;
-    settings_.advertise_peer = chosen.address;
+    settings_.advertise_peer = TcpAddressOf(chosen);
+    has_peer_socket_ = !FirstTcpAddress(listen) || !chosen.socket_path.empty();
     if (!listen.front().is_encrypted) {
       if (chosen.is_encrypted) {
         return PlaintextPeer("initial-advertise-peer-urls", chosen);
@@ -450,7 +461,8 @@ class Translation {
       if (equals == std::string::npos) {
         return FlagError(kFlag, absl::StrCat("'", part, "' is not of the form NAME=URL"));
       }
-      const absl::StatusOr<Url> url = ParseUrl(part.substr(equals + 1));
+      const absl::StatusOr<Url> url =
+          (has_peer_socket_ ? ParseClientUrl : ParseUrl)(part.substr(equals + 1));
       if (!url.ok()) {
         return FlagError(kFlag, url.status());
       }
@@ -467,7 +479,7 @@ class Translation {
     }
     for (EtcdModeSettings::Peer& peer : etcd().initial_cluster) {
       if (!peer.name.empty()) {
-        peer.address = ChoosePeerUrl(urls_by_name[peer.name]).address;
+        peer.address = TcpAddressOf(ChoosePeerUrl(urls_by_name[peer.name]));
       }
     }
     if (etcd().initial_cluster.empty() && etcd().srv_domain.empty()) {
@@ -483,6 +495,11 @@ class Translation {
                        absl::StrCat("'", state, "' is neither new nor existing"));
     }
     etcd().joins = state == "existing";
+    if (has_peer_socket_ && etcd().initial_cluster.size() != 1) {
+      return FlagError(
+          FirstTcpAddress(settings_.peer_urls) ? "initial-advertise-peer-urls" : "listen-peer-urls",
+          "a Unix socket suits only a cluster of one, because members communicate only over TCP");
+    }
     // k3s and RKE2 give a joining member's peer URL only in --initial-cluster. If the two flags spell one address
     // differently, use the list's spelling, which all members share.
     AddressMatcher matcher(net::SystemEnvironment(), AddressMatcher::kTimeoutAtStart);
@@ -649,7 +666,8 @@ class Translation {
       }
       const std::set<std::string> derived_groups = {"Node", "Joining", "Addresses", "Encryption",
                                                     "Log"};
-      const std::set<std::string> without_flag = {"repair", "auto-move", "allow-empty-cluster"};
+      const std::set<std::string> without_flag = {"repair", "auto-move", "moved-from",
+                                                  "allow-empty-cluster"};
       if (derived_groups.contains(setting->group) && !without_flag.contains(name)) {
         return FlagError(kFlag,
                          absl::StrCat(name, " is derived from etcd's flags: set those instead"));
@@ -690,6 +708,7 @@ class Translation {
 
   const Values& values_;
   Settings settings_;
+  bool has_peer_socket_ = false;  // the peer URL is a Unix socket
 };
 
 // Scripts parse the first line.

@@ -59,7 +59,10 @@ spec:
             - --join={{ $name }}-{{ add $.Values.replicas . }}.{{ $domain }}:7101
             {{- end }}
             # The address has the namespace, so a copy of a volume starts in no other namespace and in no other pod.
-            - --auto-move={{ .Values.allowMove | default false | ternary "on" "off" }}
+            - --auto-move=off
+            {{- if .Values.allowMove }}
+            - --moved-from=0.0.0.0:7101
+            {{- end }}
             - --advertise-peer=$(POD_NAME).{{ $domain }}:7101
             - --advertise-client=$(POD_NAME).{{ $domain }}:7201
             - --listen-peer=0.0.0.0:7101
