@@ -22,6 +22,9 @@ namespace lockstep::net {
 // With the value "true", a call of etcd's API is not held during an election: its client tries another member.
 inline constexpr char kNoWaitHeader[] = "lockstep-no-wait";
 
+// Shows a peer port that the caller is a member (server/shell/peers/secrets.h).
+inline constexpr char kPeerProofHeader[] = "lockstep-peer-proof";
+
 // How a call ended.
 struct CallStatus {
   absl::StatusCode code = absl::StatusCode::kOk;  // has gRPC's numbers

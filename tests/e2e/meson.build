@@ -15,7 +15,7 @@ python_tests = {
   'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files', 'member list'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'copy protection', 'diagnostics',
-    'floods', 'jwt', 'origins', 'private files', 'tls', 'tls layouts', 'waiting calls'],
+    'floods', 'jwt', 'origins', 'peer secret', 'private files', 'tls', 'tls layouts', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
     'serve pytest', 'serve report', 'serve search', 'serve stand in'],
 }

@@ -22,7 +22,7 @@ VALID = {
         'fullnameOverride': 'n' * 52, 'clusterDomain': 'example.org', 'storage': {'size': '1Ti', 'className': 'fast'},
         'backup': {'existingClaim': 'shared', 'interval': '1h30m', 'keep': 1000000}, 'shutdownTimeoutSeconds': 60,
         'settings': {'cache-bytes': 67108864, 'lease-reads': True, 'audit-log': '/data/$(POD_NAME) "a": #b'},
-        'allowMove': True, 'minReadySeconds': 0,
+        'allowMove': True, 'minReadySeconds': 0, 'existingJoinSecret': 'join', 'networkPolicy': 'always',
         'resources': {'limits': {'memory': '4Gi'}}, 'antiAffinity': 'preferred',
         'nodeSelector': {'disk': 'ssd'}, 'tolerations': [{'operator': 'Exists'}], 'podAnnotations': {'a': 'b: c'},
         'priorityClassName': 'system-cluster-critical',
@@ -45,6 +45,7 @@ INVALID = [
     ({'tls': {**TLS, 'peerSecret': ''}}, 'needs tls.peerSecret'),
     ({'tls': {**TLS, 'serverSecret': ''}}, 'needs tls.serverSecret'),
     ({'tls': {**TLS, 'clientSecret': 'peer'}}, 'different CAs'),
+    ({'tls': TLS, 'existingJoinSecret': 'a'}, 'either existingJoinSecret'),
     ({'restore': {'snapshot': 'a'}}, 'set clusterName'),
     ({'restore': {'claim': 'a'}}, 'need restore.snapshot'),
     ({'recover': {'flags': ['--salvage']}}, 'needs recover.pod'),
@@ -72,7 +73,7 @@ def steps(paths):
         rendered = render(values)
         assert rendered.returncode == 0, rendered.stderr
         found = {each['kind'] + each['metadata']['name']: each for each in yaml.safe_load_all(rendered.stdout)}
-        for owner in [each for each in found.values() if 'template' in each['spec']]:
+        for owner in [each for each in found.values() if 'template' in each.get('spec', {})]:
             pod = json.loads(json.dumps(owner['spec']['template']['spec']))
             pod['volumes'] = pod.get('volumes', []) + [
                 {'name': claim['metadata']['name'], 'persistentVolumeClaim': {'claimName': 'claim'}}
@@ -117,14 +118,35 @@ def steps(paths):
     assert {'--cache-bytes=67108864', '--lease-reads=true', '--audit-log=/data/$(POD_NAME) "a": #b',
             '--backup-keep=1000000', '--moved-from=0.0.0.0:7101'} <= set(found), found
     run(paths.programs / 'lockstepd', '--check-config',
-        *(flag for flag in found if not flag.startswith('--audit-log')))
+        *(flag for flag in found if not flag.startswith(('--audit-log', '--peer-secret-file'))))
 
     yield 'flags reach the Jobs'
     for name, flag in (('a restore', '--revision=7'), ('a recovery', '--salvage')):
         assert flag in objects(VALID[name])['Job']['spec']['containers'][0]['args']
 
+    yield 'an upgrade keeps the generated secret, and the policy that protects the peer port'
+    assert '--peer-secret-file=/join/secret' in flags(objects({}))
+    shell.sh('kubectl wait configmap kube-root-ca.crt --for create --timeout 1m')
+
+    def upgrade():
+        shell.sh(f'helm upgrade --install orders {CHART} --set image.repository=a')
+        return [shell.attempt(f'kubectl get {what}').stdout for what in
+                ('secret orders-join -o jsonpath={.data.secret}', 'networkpolicy orders-peers -o jsonpath={.spec}')]
+
+    secret, policy = upgrade()
+    peers = json.loads(policy)['ingress'][0]
+    assert peers['ports'][0]['port'] == 7101 and peers['from'] == [{'podSelector': json.loads(policy)['podSelector']}]
+    assert secret and upgrade() == [secret, policy]
+
+    yield 'the chart widens no other policy'
+    assert 'NetworkPolicyorders-peers' not in objects({})
+    shell.sh('kubectl create -f - <<<"$DENY"', DENY=json.dumps({
+        'apiVersion': 'networking.k8s.io/v1', 'kind': 'NetworkPolicy', 'metadata': {'name': 'deny'},
+        'spec': {'podSelector': {}}}))
+    assert upgrade() == [secret, '']
+
     yield 'the chart refuses wrong values, and settings that would override its own'
-    own = {flag[2:].partition('=')[0] for flag in flags(objects({'tls': TLS}))}
+    own = {flag[2:].partition('=')[0] for flag in flags(objects({'tls': TLS})) + flags(objects({}))}
     for values, error in INVALID + [({'settings': {key: 'a'}}, key) for key in own]:
         done = render(values)
         assert done.returncode != 0 and error in done.stderr, (values, done.stderr)

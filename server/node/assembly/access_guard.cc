@@ -309,8 +309,9 @@ void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
         return rpc::Refuse(std::move(call), *refusal);
       }
       call->metadata.common_name = nullptr;
+      const bool is_member = node_.verifies_peers || call->credentials == kv::Credentials::Member();
       call->credentials =
-          node_.verifies_peers ? kv::Credentials::Member() : authenticator_.Resolve(call->metadata);
+          is_member ? kv::Credentials::Member() : authenticator_.Resolve(call->metadata);
       serve(std::move(call));
     };
   }

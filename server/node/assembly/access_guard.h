@@ -30,7 +30,8 @@ class AccessGuard {
 
   // `run` queues a task for that thread. Only with `checks_leader` can a call require a leader.
   void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader = false);
-  // A caller with a verified certificate is a member. Others need root's token to change the membership or the leader.
+  // A caller is a member if it has a verified certificate, or the port has given it a member's credentials. Others need
+  // root's token to change the membership or the leader.
   void GuardPeerPort(rpc::Methods* methods);
   // Ends the loop's streams, for a node whose address has been claimed.
   void EndStreams();

@@ -68,4 +68,10 @@ absl::StatusOr<Address> ParseAddress(std::string_view text) {
   return Address{std::string(host), static_cast<std::uint16_t>(number)};
 }
 
+bool IsLoopback(const Address& address) {
+  const std::string& host = address.host;
+  return host == "localhost" || host == "::1" ||
+         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);
+}
+
 }  // namespace lockstep::server

@@ -24,6 +24,8 @@ struct Address {
 // than a host, a colon and a port in [0, 65535].
 absl::StatusOr<Address> ParseAddress(std::string_view text);
 
+bool IsLoopback(const Address& address);
+
 }  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_NODE_BASE_ADDRESS_H_

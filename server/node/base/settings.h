@@ -119,6 +119,7 @@ struct Settings {
   std::string peer_cert_file;
   std::string peer_key_file;
   std::string peer_trusted_ca_file;
+  std::string peer_secret_file;  // has secrets that prove membership, besides those in data_dir
   bool peer_skip_client_san_verification = true;  // etcd's flag defaults to false
   rpc::TlsVersion tls_version_min = rpc::TlsVersion::kTls12;
   rpc::TlsVersion tls_version_max = rpc::TlsVersion::kTls13;

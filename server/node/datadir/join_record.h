@@ -42,6 +42,8 @@ absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
 Incarnation GenerateIncarnation(net::Environment& environment);
 
 inline constexpr char kJoinRecordName[] = "join";
+// The secrets by which members authenticate each other (server/shell/peers/secrets.h). A repair keeps the file.
+inline constexpr char kPeerSecretName[] = "peer-secret";
 // The files that hold the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
 inline constexpr char kBootstrapFileName[] = "forming";
 inline constexpr char kBootstrapChecksumsName[] = "forming-checksums";

@@ -327,12 +327,24 @@ class Joiner {
     if (const absl::Status moved = MoveAside(); !moved.ok()) {
       return DataFailure(moved);
     }
+    if (const absl::Status stored = StorePeerSecrets(response.peer_secrets()); !stored.ok()) {
+      return DataFailure(stored);
+    }
     record_.node = {response.node_id()};
     // The origin keeps the node from following a leader of another cluster with this name. A crash before the files are
     // created loses it, and the node then follows the first leader that contacts it.
     initial_membership_.origin = {response.origin()};
     log_.Write(LogLevel::kInfo, "joined", {Field("as", record_.node)});
     return Store();
+  }
+
+  // Without the file, the node admits a leader that has no proof to give.
+  absl::Status StorePeerSecrets(const std::string& secrets) {
+    const std::filesystem::path path = directory_ / kPeerSecretName;
+    if (!secrets.empty()) {
+      return ReplaceFile(files_, path, secrets);
+    }
+    return MayExist(files_, path) ? RemoveAll(files_, path) : absl::OkStatus();
   }
 
   std::optional<StartFailure> CreateFiles() {

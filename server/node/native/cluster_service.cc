@@ -37,6 +37,10 @@ std::string PrintableAscii(std::string text) {
   return text;
 }
 
+std::string RequiredPeerSecrets(const ServiceContext& node) {
+  return node.required_peer_secrets ? node.required_peer_secrets() : "";
+}
+
 // Appends the members of `membership`, with the addresses that this node knows.
 void AddMembers(const ServiceContext& node, const raft::Membership& membership,
                 google::protobuf::RepeatedPtrField<v1::Member>* members) {
@@ -69,6 +73,7 @@ void EncodeClusterResponse(const ServiceContext& node, const MembershipChanged& 
   response->set_cluster_id(node.settings->cluster_id().value);
   response->set_node_id(changed.added.value);
   response->set_origin(changed.membership.membership.origin.value);
+  response->set_peer_secrets(RequiredPeerSecrets(node));
 }
 
 void EncodeClusterResponse(const ServiceContext&, const LeadershipTransferred& moved,
@@ -88,6 +93,26 @@ void EncodeClusterResponse(const ServiceContext& node, const BackupStatus& statu
   }
 }
 
+// Returns the part of `status` by which a node without data finds out who it is, and whether its cluster exists.
+v1::StatusResponse IdentitiesIn(const v1::StatusResponse& status) {
+  v1::StatusResponse part;
+  part.set_cluster_id(status.cluster_id());
+  part.set_origin(status.origin());
+  part.set_node_id(status.node_id());
+  part.set_incarnation(status.incarnation());
+  part.set_own_peer_address(status.own_peer_address());
+  part.set_role(status.role());
+  part.set_leader_id(status.leader_id());
+  for (const v1::Member& member : status.members()) {
+    v1::Member& added = *part.add_members();
+    added.set_node_id(member.node_id());
+    added.set_incarnation(member.incarnation());
+    added.set_peer_address(member.peer_address());
+    added.set_standing(member.standing());
+  }
+  return part;
+}
+
 absl::Status ServeStatus(const BackupScheduler* backups, CallPtr& call) {
   v1::StatusRequest request;
   request.ParseFromString(call->request);
@@ -97,7 +122,7 @@ absl::Status ServeStatus(const BackupScheduler* backups, CallPtr& call) {
     if (with_certificates && done.node.tls_inspector != nullptr) {
       done.node.tls_inspector->AddOwnCertificates(response.mutable_client_port());
     }
-    done.Succeed(response);
+    done.Succeed(done.metadata.is_stranger ? IdentitiesIn(response) : response);
   });
   return absl::OkStatus();
 }
@@ -230,6 +255,8 @@ std::set<std::string> CertificatesIn(FileSystem& files, const std::string& path)
   return certificates;
 }
 
+}  // namespace
+
 bool AcceptsClientsAsPeers(const ServiceContext& node) {
   const Settings& settings = *node.settings;
   if (settings.trusted_ca_file.empty() || !settings.peer_certificates.common_names.empty() ||
@@ -241,14 +268,6 @@ bool AcceptsClientsAsPeers(const ServiceContext& node) {
   return absl::c_any_of(
       peer_cas, [&client_cas](const std::string& each) { return client_cas.contains(each); });
 }
-
-bool IsLoopback(const Address& address) {
-  const std::string& host = address.host;
-  return host == "localhost" || host == "::1" ||
-         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);
-}
-
-}  // namespace
 
 RpcTable ClusterRpcs(const BackupScheduler* backups) {
   return {
@@ -293,7 +312,7 @@ v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& stat
 std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status) {
   // During the replay it is not known whether authentication is enabled.
   if (status.is_replaying || !node.dispatcher->auth_is_enabled() ||
-      (node.verifies_peers && !AcceptsClientsAsPeers(node))) {
+      !RequiredPeerSecrets(node).empty() || (node.verifies_peers && !AcceptsClientsAsPeers(node))) {
     return std::nullopt;
   }
   const Settings& settings = *node.settings;

@@ -25,6 +25,9 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
 // where writes would be refused. Reads file sizes.
 v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status);
 
+// Whether a client's certificate also passes the peer port's TLS handshake. Reads the CA files.
+bool AcceptsClientsAsPeers(const ServiceContext& node);
+
 // Returns why non-members can use the peer port, or nullopt if they cannot or authentication is disabled. Reads the CA
 // files.
 std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status);

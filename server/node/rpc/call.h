@@ -115,6 +115,9 @@ struct CallMetadata {
       resumes_from_creation = value.find("grpc-java") != std::string_view::npos ||
                               value.find("grpc-node") != std::string_view::npos;
     }
+    if (name == net::kPeerProofHeader) {
+      peer_proof = value;
+    }
     if (name == "token" || (name == "authorization" && token.empty())) {
       constexpr std::string_view kScheme = "Bearer ";
       token = value.substr(value.starts_with(kScheme) ? kScheme.size() : 0);
@@ -133,6 +136,9 @@ struct CallMetadata {
   std::string token = {};
   // The CN of the client's verified certificate, or null. As in etcd, the JSON gateway sets none.
   std::shared_ptr<const std::string> common_name = nullptr;
+  std::string peer_proof = {};
+  // Set by the peer port for a non-member that the client port would refuse.
+  bool is_stranger = false;
 };
 
 class Call;

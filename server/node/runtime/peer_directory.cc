@@ -58,6 +58,14 @@ void PeerDirectory::SetInbound(const net::PeerAddress& peer, bool is_open) {
   UpdateTransport();
 }
 
+void PeerDirectory::AddCaller(const std::string& address) {
+  const net::MonitorLock lock(*monitor_);
+  if (callers_.size() < kInboundMax) {
+    callers_.insert(address);
+    changes_.Notify();
+  }
+}
+
 std::set<std::string> PeerDirectory::TakeCallers() {
   const net::MonitorLock lock(*monitor_);
   for (const net::PeerAddress& peer : inbound_) {

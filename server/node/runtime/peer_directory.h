@@ -106,6 +106,9 @@ class PeerDirectory {
   // Records that an inbound stream from `peer` has opened or closed.
   void SetInbound(const net::PeerAddress& peer, bool is_open);
 
+  // Records the announced address of a node whose stream is not admitted, for TakeCallers() alone.
+  void AddCaller(const std::string& address);
+
   // Returns the announced addresses of the nodes that are connected to this one, or were since the last call.
   std::set<std::string> TakeCallers();
 

@@ -136,7 +136,9 @@ struct ServiceContext {
   net::Transport* client_transport = nullptr;
   AuthCrypto* crypto = nullptr;
   bool verifies_peers = false;  // the peer port requires a member's certificate
-  Incarnation incarnation;      // identifies the node's data directory
+  // Returns the peer secrets, or "" while a member may run a release without them. Thread-safe; may be null.
+  std::function<std::string()> required_peer_secrets = nullptr;
+  Incarnation incarnation;  // identifies the node's data directory
   std::optional<std::string> log_link_target = std::nullopt;  // the log file in wal-dir, if set
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;

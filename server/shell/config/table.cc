@@ -171,6 +171,9 @@ std::vector<Setting> MakeSettings() {
       Text("peer-trusted-ca-file", "Encryption", "PATH", &AcceptAny, &S::peer_trusted_ca_file,
            "Path to the CA bundle (PEM) that verifies peer certificates. Required with "
            "peer-cert-file."),
+      Text("peer-secret-file", "Encryption", "PATH", &AcceptAny, &S::peer_secret_file,
+           "Path to a secret that proves membership, besides those that members generate. Without "
+           "peer-cert-file, a node needs one to join a cluster whose client port is protected."),
       Either("peer-auto-tls", "Encryption", kOn, kOff, &S::peer_auto_tls,
              "Generate a self-signed certificate for peer connections. This encrypts but does not "
              "authenticate. Set it on all members or on none."),

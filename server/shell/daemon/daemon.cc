@@ -46,6 +46,7 @@
 #include "server/shell/os/private_files.h"
 #include "server/shell/os/processors.h"
 #include "server/shell/os/system_host.h"
+#include "server/shell/peers/secrets.h"
 #include "server/shell/rpc/certificates.h"
 
 // Null unless gcc has instrumented the program, as for scripts/optimize-server.
@@ -401,6 +402,7 @@ int RunDaemon(int argc, char** argv, const StateMachineType* state_machine) {
     }
     absl::Status keys = warnings.status();
     keys.Update(LoadAuthCrypto(invocation->settings).status());
+    keys.Update(PeerSecrets::Load(invocation->settings).status());
     keys.Update(AuditLog::Check(invocation->settings.audit_log, invocation->settings.data_dir));
     if (!keys.ok()) {
       invocation = keys;

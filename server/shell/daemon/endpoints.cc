@@ -266,6 +266,9 @@ void ClientEndpoint::StopHttp() {
 
 PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Listeners* listeners)
     : listeners_(*listeners),
+      gate_(&runtime->context(), &runtime->secrets(),
+            [runtime](NodeId peer) { runtime->transport().PeerAppeared(peer); }),
+      handover_(&runtime->context(), &runtime->secrets()),
       service_(
           runtime->context().settings->cluster_id(), runtime->context().settings->node_id,
           [runtime](std::vector<raft::Message> messages) {
@@ -282,7 +285,9 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
       port_(WithRaft(std::move(options))) {}
 
 rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
-  service_.AddTo(&options.methods);
+  handover_.AddTo(&options.methods);
+  gate_.Guard(&options.methods);
+  service_.AddTo(&options.methods, std::bind_front(&PeerGate::CheckOf, &gate_));
   options.after_turn = [this] { service_.Flush(); };
   options.pages = &FindPeerPage;
   options.api = api_;
@@ -298,11 +303,13 @@ std::optional<StartFailure> PeerEndpoint::Listen() {
     return listeners_.CannotListen(pages.status());
   }
   pages_ = *std::move(pages);
+  handover_.Start([this] { port_.Run([this] { service_.Flush(); }); });
   return listeners_.Start([this](int connection, bool) { port_.Serve(connection); });
 }
 
 void PeerEndpoint::Refuse() {
   service_.Refuse();
+  handover_.Stop();
   listeners_.Stop();
 }
 

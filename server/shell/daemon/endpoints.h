@@ -21,6 +21,8 @@
 #include "server/shell/observe/log.h"
 #include "server/shell/observe/metrics.h"
 #include "server/shell/os/listener.h"
+#include "server/shell/peers/gate.h"
+#include "server/shell/peers/handover.h"
 #include "server/shell/peers/service.h"
 #include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/port.h"
@@ -100,7 +102,7 @@ class PeerEndpoint {
  public:
   // `options` has the TLS settings and the non-Raft methods. `runtime` and `listeners` must outlive the endpoint.
   PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Listeners* listeners);
-  ~PeerEndpoint() { listeners_.Stop(); }
+  ~PeerEndpoint() { Refuse(); }
   PeerEndpoint(const PeerEndpoint&) = delete;
   PeerEndpoint& operator=(const PeerEndpoint&) = delete;
 
@@ -113,10 +115,12 @@ class PeerEndpoint {
   PeerService& service() { return service_; }
 
  private:
-  // Adds the Raft service and the HTTP endpoints to `options`.
+  // Adds the Raft service, the handover and the HTTP endpoints to `options`, and puts the gate before all methods.
   rpc::PortOptions WithRaft(rpc::PortOptions options);
 
   Listeners& listeners_;
+  PeerGate gate_;
+  SecretHandover handover_;
   PeerService service_;
   const HttpApi api_;                  // has no paths
   std::unique_ptr<HttpServer> pages_;  // serves /version over HTTP/1.1

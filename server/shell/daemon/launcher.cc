@@ -7,6 +7,7 @@
 #include "absl/status/statusor.h"
 #include "server/node/rpc/health.h"
 #include "server/shell/daemon/endpoints.h"
+#include "server/shell/peers/secrets.h"
 #include "server/shell/rpc/certificates.h"
 #include "server/shell/rpc/node_transport.h"
 #include "server/shell/rpc/port.h"
@@ -78,8 +79,13 @@ std::variant<Transports, StartFailure> SystemLauncher::OpenTransports(const Sett
   if (!tls.ok()) {
     return StartFailure{ExitCode::kUsage, std::string(tls.status().message())};
   }
+  const absl::StatusOr<std::shared_ptr<PeerSecrets>> secrets = PeerSecrets::Load(settings);
+  if (!secrets.ok()) {
+    return StartFailure{ExitCode::kUsage, std::string(secrets.status().message())};
+  }
   return Transports{
-      .peers = std::make_shared<rpc::NodeTransport>(tls->peers, settings.dns_server),
+      .peers = std::make_shared<ProvingTransport>(
+          std::make_unique<rpc::NodeTransport>(tls->peers, settings.dns_server), *secrets),
       .clients = std::make_shared<rpc::NodeTransport>(tls->clients, settings.dns_server)};
 }
 

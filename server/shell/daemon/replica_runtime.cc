@@ -9,6 +9,7 @@
 #include "core/kv/machine/machine.h"
 #include "net/system_environment.h"
 #include "server/node/base/protection.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "server/shell/config/ignored_settings.h"
@@ -17,12 +18,31 @@
 #include "server/shell/rpc/system_tls_inspector.h"
 
 namespace lockstep::server {
+namespace {
+
+// Whether the node has joined through a leader that asks for no proof, and so has given it no secret. A node that was
+// added with etcd's API has not asked a leader.
+bool HasJoinedWithoutSecret(const Settings& settings, const PeerSecrets& secrets,
+                            const raft::Membership& membership) {
+  if (!membership.members.empty() || !secrets.loaded().empty()) {
+    return false;
+  }
+  const std::optional<JoinRecord> record =
+      ReadJoinRecord(SystemFileSystem(), settings.data_dir).value_or(std::nullopt);
+  return record && (!settings.etcd || record->repairs != NodeId());
+}
+
+}  // namespace
 
 std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Start(
     const Dependencies& dependencies) {
   const Settings& settings = dependencies.settings;
   NodeLog& log = dependencies.log;
   const Instant begin = Driver::Now();
+  const absl::StatusOr<std::shared_ptr<PeerSecrets>> secrets = PeerSecrets::Load(settings);
+  if (!secrets.ok()) {
+    return StartFailure{ExitCode::kUsage, std::string(secrets.status().message())};
+  }
   auto opened = OpenNodeFiles(SystemHost(), settings, &log);
   if (const auto* failure = std::get_if<StartFailure>(&opened)) {
     return *failure;
@@ -55,14 +75,18 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
                  Field("change", ignored.change)});
     }
   }
+  if (HasJoinedWithoutSecret(settings, **secrets,
+                             replica->GetStatus(Driver::Now()).membership.membership)) {
+    (*secrets)->NoteOlderRelease();
+  }
 
-  return std::unique_ptr<ReplicaRuntime>(
-      new ReplicaRuntime(dependencies, std::move(wal_lock), std::move(store), *std::move(replica)));
+  return std::unique_ptr<ReplicaRuntime>(new ReplicaRuntime(
+      dependencies, std::move(wal_lock), std::move(store), *std::move(replica), *secrets));
 }
 
 ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
                                std::unique_ptr<DirectoryLock> wal_lock, storage::NodeStore store,
-                               Replica replica)
+                               Replica replica, std::shared_ptr<PeerSecrets> secrets)
     : settings_(dependencies.settings),
       log_(dependencies.log),
       metrics_(dependencies.metrics),
@@ -71,8 +95,11 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       disk_(&store_, settings_.data_dir),
       member_file_(SystemHost(), settings_, &log_),
       directory_(settings_.node_id, settings_.members, net::SystemEnvironment()),
+      secrets_(std::move(secrets)),
       transport_(TransportOptions(dependencies.certificates.outgoing(), replica), {}),
-      peer_calls_(dependencies.certificates.outgoing().peers, settings_.dns_server),
+      peer_calls_(std::make_unique<rpc::NodeTransport>(dependencies.certificates.outgoing().peers,
+                                                       settings_.dns_server),
+                  secrets_),
       client_calls_(dependencies.certificates.outgoing().clients, settings_.dns_server) {
   // The driver reports only changes.
   SetMembership(replica.GetStatus(Driver::Now()).membership.membership);
@@ -111,6 +138,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       .client_transport = &client_calls_,
       .crypto = &dependencies.crypto,
       .verifies_peers = !settings_.peer_cert_file.empty(),
+      .required_peer_secrets =
+          [this] { return secrets_->are_required() ? secrets_->ToText() : ""; },
       .incarnation = store_.incarnation(),
       .log_link_target = store_.log().link_target(),
       .links = [this] { return transport_.Stats(); },
@@ -139,6 +168,9 @@ PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls,
   options.cluster = settings_.cluster_id();
   options.self = {settings_.node_id, settings_.IntroducedPeerAddress(
                                          replica.GetStatus(Driver::Now()).membership.membership)};
+  options.prove = [secrets = secrets_](const std::string& introduction) {
+    return secrets->Prove(net::kExchangeMethod, introduction);
+  };
   options.election_timeout = settings_.replica().raft.election_timeout;
   options.on_lost = [this](NodeId peer) {
     if (Driver* const started = started_driver_) {
@@ -155,6 +187,7 @@ PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls,
 }
 
 void ReplicaRuntime::SetMembership(const raft::Membership& membership) {
+  secrets_->SetClusterVersion(membership.rules);
   directory_.SetMembership(membership);
   member_file_.Keep(membership);
   std::vector<NodeId> peers;

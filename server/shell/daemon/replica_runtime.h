@@ -18,6 +18,7 @@
 #include "server/shell/observe/log.h"
 #include "server/shell/observe/metrics.h"
 #include "server/shell/os/sqlite_disk.h"
+#include "server/shell/peers/secrets.h"
 #include "server/shell/peers/transport.h"
 #include "server/shell/rpc/certificates.h"
 #include "server/shell/rpc/node_transport.h"
@@ -47,6 +48,7 @@ class ReplicaRuntime final : private PeerSender {
 
   Driver& driver() { return *driver_; }
   PeerTransport& transport() { return transport_; }
+  PeerSecrets& secrets() { return *secrets_; }
   const ServiceContext& context() const { return context_; }
 
   // Finishes requests and stores the applied state for up to `timeout`, then joins the threads. Returns whether all
@@ -55,7 +57,7 @@ class ReplicaRuntime final : private PeerSender {
 
  private:
   ReplicaRuntime(const Dependencies& dependencies, std::unique_ptr<DirectoryLock> wal_lock,
-                 storage::NodeStore store, Replica replica);
+                 storage::NodeStore store, Replica replica, std::shared_ptr<PeerSecrets> secrets);
   PeerTransportOptions TransportOptions(const OutgoingTls& tls, const Replica& replica);
 
   void Send(std::vector<raft::Message> messages) override { transport_.Send(std::move(messages)); }
@@ -70,8 +72,9 @@ class ReplicaRuntime final : private PeerSender {
   MemberFileKeeper member_file_;
   PeerDirectory directory_;
   std::atomic<Driver*> started_driver_ = nullptr;  // for the transport's threads
+  const std::shared_ptr<PeerSecrets> secrets_;
   PeerTransport transport_;
-  rpc::NodeTransport peer_calls_;
+  ProvingTransport peer_calls_;
   rpc::NodeTransport client_calls_;
   std::unique_ptr<Driver> driver_;
   ServiceContext context_;

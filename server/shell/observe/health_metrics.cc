@@ -115,7 +115,8 @@ void AddPeerPortRisk(const v1::PeerPortRisk& risk, Scrape& scrape) {
     return risk.cause() == cause && !risk.local_only() ? 1 : 0;
   };
   scrape.Gauge("lockstep_peer_auth_missing",
-               "1 if authentication is enabled, but the peer port asks for no certificate.",
+               "1 if authentication is enabled, but the peer port admits anybody until all members "
+               "are upgraded.",
                has(v1::PeerPortRisk::NO_PEER_CERTIFICATES));
   scrape.Gauge("lockstep_peer_ca_shared",
                "1 if authentication is enabled, but the peer port accepts clients' certificates.",

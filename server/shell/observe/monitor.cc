@@ -66,15 +66,13 @@ void Monitor::CheckPeerPort(const Status& status) {
     node_.log->Write(LogLevel::kWarning, "peer-ca-shared",
                      {address, Field("reason",
                                      "one CA is trusted for clients and peers, so every client "
-                                     "certificate bypasses authentication on the peer port; give "
-                                     "the members a CA of their own (security.md)")});
+                                     "certificate bypasses authentication on the peer port until "
+                                     "all members are upgraded")});
   } else {
-    node_.log->Write(
-        LogLevel::kWarning, "peer-auth-missing",
-        {address, Field("reason",
-                        "anyone who reaches the peer port bypasses authentication; set "
-                        "peer-cert-file, peer-key-file and peer-trusted-ca-file "
-                        "(security.md)")});
+    node_.log->Write(LogLevel::kWarning, "peer-auth-missing",
+                     {address, Field("reason",
+                                     "anyone who reaches the peer port bypasses authentication "
+                                     "until all members are upgraded")});
   }
 }
 

@@ -1,6 +1,7 @@
 #include "server/shell/peers/service.h"
 
 #include <algorithm>
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -14,20 +15,39 @@ namespace lockstep::server {
 
 class PeerService::Stream final : public rpc::Exchange {
  public:
-  Stream(PeerService* service, rpc::Client* client)
-      : service_(*service), client_(*client), sender_(client->peer()) {
+  Stream(PeerService* service, rpc::Client* client, std::function<bool()> is_admitted)
+      : service_(*service),
+        client_(*client),
+        sender_(client->peer()),
+        introduced_(
+            net::ParseIntroduction(client->Header(net::kIntroductionKey), service->self_.cluster)),
+        has_proof_(!client->Header(net::kPeerProofHeader).empty()),
+        is_admitted_(std::move(is_admitted)) {
     ++service_.streams_;
-    introduced_ =
-        net::ParseIntroduction(client_.Header(net::kIntroductionKey), service_.self_.cluster);
-    if (introduced_) {
-      service_.on_presence_(*introduced_, true);
+    if (!TryToAdmit()) {
+      service_.unadmitted_.push_back(this);
     }
   }
   ~Stream() override {
     --service_.streams_;
-    if (introduced_) {
+    service_.unadmitted_.remove(this);
+    if (introduced_ && was_admitted_) {
       service_.on_presence_(*introduced_, false);
     }
+  }
+
+  // Returns whether the sender is admitted. If so, announces it once, and delivers the held messages.
+  bool TryToAdmit() {
+    if (!is_admitted_()) {
+      return false;
+    }
+    if (!std::exchange(was_admitted_, true) && introduced_) {
+      service_.on_presence_(*introduced_, true);
+    }
+    for (const std::string& bytes : std::exchange(held_, {})) {
+      service_.Receive(sender_, bytes, true);
+    }
+    return true;
   }
 
   void OnMessage(std::string message) override {
@@ -37,22 +57,51 @@ class PeerService::Stream final : public rpc::Exchange {
           {.code = absl::StatusCode::kInvalidArgument, .text = "malformed message batch"});
       return;
     }
-    if (introduced_) {
+    const bool is_admitted = TryToAdmit();
+    if (!is_admitted && MayHold(message.size())) {
+      held_.insert(held_.end(), batch.messages().begin(), batch.messages().end());
+      return;
+    }
+    if (introduced_ && is_admitted) {
       service_.CountReceived(introduced_->id, message.size());
     }
     message = {};  // free it early: it may hold a large snapshot chunk
     for (const std::string& bytes : batch.messages()) {
-      service_.Receive(sender_, bytes);
+      if (!service_.Receive(sender_, bytes, is_admitted)) {
+        client_.Finish({.code = absl::StatusCode::kUnauthenticated,
+                        .text = "it shares no peer secret with this node"});
+        return;
+      }
     }
   }
   // Peers never half-close; they cancel.
   void OnHalfClosed() override { client_.Finish({}); }
 
  private:
+  using Clock = std::chrono::steady_clock;
+
+  // The first messages of a new member overtake the handover of its secret. Dropping them would delay an election.
+  bool MayHold(std::size_t bytes) {
+    constexpr std::size_t kHeldBytesMax = 32 << 10;
+    constexpr std::chrono::seconds kHoldTime(2);
+    if (held_bytes_ == 0) {
+      holds_until_ = Clock::now() + kHoldTime;
+    }
+    held_bytes_ += bytes;
+    return has_proof_ && introduced_ && !was_admitted_ && held_bytes_ <= kHeldBytesMax &&
+           Clock::now() < holds_until_;
+  }
+
   PeerService& service_;
   rpc::Client& client_;
   const std::string sender_;
-  std::optional<net::PeerAddress> introduced_;
+  const std::optional<net::PeerAddress> introduced_;
+  const bool has_proof_;
+  const std::function<bool()> is_admitted_;
+  bool was_admitted_ = false;
+  std::vector<std::string> held_;
+  std::size_t held_bytes_ = 0;
+  Clock::time_point holds_until_;
 };
 
 PeerService::PeerService(ClusterId cluster, NodeId self, Sink sink, OnPresence on_presence,
@@ -61,19 +110,22 @@ PeerService::PeerService(ClusterId cluster, NodeId self, Sink sink, OnPresence o
       sink_(std::move(sink)),
       on_presence_(std::move(on_presence)) {}
 
-void PeerService::AddTo(rpc::Methods* methods) {
+void PeerService::AddTo(rpc::Methods* methods, Admission admission) {
   (*methods)[net::kExchangeMethod] = {
-      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+      .open = [this, admission = std::move(admission)](
+                  rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
         if (refuses_) {
           client->Finish({.code = absl::StatusCode::kUnavailable, .text = "the node is stopping"});
           return nullptr;
         }
         client->SetHeader(net::kAnswerKey, net::DescribeAnswerer(self_));
-        return std::make_unique<Stream>(this, client);
+        return std::make_unique<Stream>(
+            this, client, admission ? admission(*client) : [] { return true; });
       }};
 }
 
 void PeerService::Flush() {
+  unadmitted_.remove_if([](Stream* stream) { return stream->TryToAdmit(); });
   if (!pending_.empty()) {
     sink_(std::exchange(pending_, {}));
   }
@@ -88,7 +140,7 @@ void PeerService::CountReceived(NodeId sender, std::size_t bytes) {
   received_bytes_[sender] += bytes;
 }
 
-void PeerService::Receive(const std::string& sender, std::string_view bytes) {
+bool PeerService::Receive(const std::string& sender, std::string_view bytes, bool is_admitted) {
   absl::StatusOr<raft::Message> message = net::DecodeMessage(bytes);
   if (!message.ok()) {
     ++malformed_;
@@ -99,10 +151,16 @@ void PeerService::Receive(const std::string& sender, std::string_view bytes) {
   } else if (message->to != self_.id) {
     ++foreign_;
     Reject(sender, absl::StrCat("a message for node ", message->to.value));
+  } else if (!is_admitted) {
+    ++foreign_;
+    Reject(sender, absl::StrCat("a message in the name of node ", message->from.value,
+                                ", without a proof of the peer secret"));
+    return false;
   } else {
     ++delivered_;
     pending_.push_back(*std::move(message));
   }
+  return true;
 }
 
 void PeerService::Reject(const std::string& sender, std::string_view why) {

@@ -2,7 +2,8 @@
 // server/shell/peers/transport.h.
 //
 // A message that is malformed, from another cluster or for another node is counted and dropped, and the stream
-// continues. A malformed batch ends its stream with INVALID_ARGUMENT. No input can do more harm.
+// continues. A malformed batch ends its stream with INVALID_ARGUMENT, and a message of a sender that is not admitted
+// with UNAUTHENTICATED.
 
 #ifndef LOCKSTEP_SERVER_SHELL_PEERS_SERVICE_H_
 #define LOCKSTEP_SERVER_SHELL_PEERS_SERVICE_H_
@@ -10,6 +11,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <string>
 #include <string_view>
@@ -29,7 +31,7 @@ struct PeerServiceStats {
   // Totals since the start.
   std::uint64_t delivered = 0;
   std::uint64_t malformed = 0;
-  std::uint64_t foreign = 0;                            // of another cluster, or for another node
+  std::uint64_t foreign = 0;                            // of a non-member, or for another node
   std::map<NodeId, std::uint64_t> received_bytes = {};  // by the ID that the sender claims
 };
 
@@ -47,10 +49,14 @@ class PeerService {
       ClusterId cluster, NodeId self, Sink sink,
       OnPresence on_presence = [](const net::PeerAddress&, bool) {}, Incarnation incarnation = {});
 
-  // Registers the service's method, which must not be called after this object is destroyed.
-  void AddTo(rpc::Methods* methods);
+  // Returns the function that says whether the sender of a new stream is admitted at present.
+  using Admission = std::function<std::function<bool()>(const rpc::Client& client)>;
 
-  // Passes the messages received since the last call to the sink.
+  // Registers the service's method, which must not be called after this object is destroyed. A null `admission` admits
+  // every sender.
+  void AddTo(rpc::Methods* methods, Admission admission = nullptr);
+
+  // Passes the messages received since the last call to the sink, and those of senders that were admitted meanwhile.
   void Flush();
 
   // Refuses new streams during shutdown. Thread-safe.
@@ -65,13 +71,15 @@ class PeerService {
   class Stream;
 
   void CountReceived(NodeId sender, std::size_t bytes);
-  void Receive(const std::string& sender, std::string_view bytes);
+  // Returns false if the message is dropped only because its sender is not admitted.
+  bool Receive(const std::string& sender, std::string_view bytes, bool is_admitted);
   void Reject(const std::string& sender, std::string_view why);
 
   const net::Answerer self_;
   const Sink sink_;
   const OnPresence on_presence_;
   std::vector<raft::Message> pending_;
+  std::list<Stream*> unadmitted_;  // the streams whose senders have never been admitted
 
   std::atomic<bool> refuses_ = false;
   std::atomic<std::uint64_t> streams_ = 0;

@@ -15,6 +15,7 @@
 
 #include "net/codec.h"
 #include "net/proto/peer.pb.h"
+#include "net/transport.h"
 
 namespace lockstep::server {
 namespace {
@@ -76,8 +77,13 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
   }
   connection_ = *std::move(opened);
   rpc::Metadata headers;
+  std::string introduction;
   if (!options.self.address.empty()) {
-    headers[net::kIntroductionKey] = net::DescribeSender(options.cluster, options.self);
+    introduction = net::DescribeSender(options.cluster, options.self);
+    headers[net::kIntroductionKey] = introduction;
+  }
+  if (options.prove) {
+    headers[net::kPeerProofHeader] = options.prove(introduction);
   }
   call_.KeepOpen(std::move(headers), net::kAnswerKey);
   connection_->Begin(net::kExchangeMethod, &call_);

@@ -36,6 +36,9 @@ struct PeerTransportOptions {
   // The identity that each stream announces (net/introduction.h). Omitted if the address is empty.
   ClusterId cluster;
   net::PeerAddress self;
+  // Returns the proof of membership for a stream with this introduction. Thread-safe, and may be called after
+  // Shutdown(). If null, streams have none.
+  std::function<std::string(const std::string& introduction)> prove;
   net::Outbox::Limits outbox;  // of each stream's send queue
   // The number of urgent messages kept for an unreachable peer. Among appends and snapshots, only the last are kept.
   std::uint64_t kept_while_down = 64;

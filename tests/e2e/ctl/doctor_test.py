@@ -391,7 +391,7 @@ def test_etcd_flags_and_passwords(cluster):
     cluster.enable_auth()
     cluster.expect(UNREACHABLE, {('cluster-unreachable', 0): '--user'}, alerts=False)
     cluster.ctl_flags += ['--user=monitor:secret']
-    cluster.expect(WARNING, {('peer-auth-missing', 0): 'nodes 1, 2, 3'}, alerts=False)
+    cluster.expect_no_finding()
     assert 'checked 3 of 3' in cluster.try_ctl('doctor').stdout
     cluster[2].kill()
     cluster[3].kill()
@@ -463,41 +463,6 @@ def test_member_of_another_version(cluster):
     cluster.launch(nodes=[1, 2], peers=ALL)
     cluster.launch(nodes=[3], peers=ALL, programs=cluster.directory)
     cluster.expect_alerts('version-mismatch')
-
-
-@scenario
-def test_authentication_without_peer_certificates(cluster):
-    """A single member on loopback gets no finding. peer-auto-tls does not authenticate peers."""
-    cluster.launch(FAST_BCRYPT, nodes=[1])
-    cluster.enable_auth()
-    cluster.ctl_flags += ['--user=root:secret']
-    cluster.expect_no_finding()
-    cluster.expect_no_alert(1)
-    wait('a warning', lambda: cluster[1].log().count('event=peer-auth-missing') == 1)
-    cluster[1].stop()
-    cluster.launch(nodes=[1])
-    wait('a second warning', lambda: cluster[1].log(all_starts=True).count('event=peer-auth-missing') == 2)
-    cluster[1].stop()
-    cluster[1].wipe()
-    cluster.ctl_flags.clear()
-    cluster.launch(FAST_BCRYPT, '--peer-auto-tls=on', *TLS_TIMING)
-    cluster.enable_auth()
-    cluster.ctl_flags += ['--user=root:secret']
-    cluster.expect(WARNING, {('peer-auth-missing', 0): 'peer-cert-file'})
-
-
-@scenario
-def test_one_ca_for_clients_and_peers(cluster):
-    files = cluster.enable_tls()
-    files.make('other-ca', extensions=AUTHORITY, options=ONE_YEAR)
-    files.join('bundle', 'other-ca', 'ca')
-    cluster.launch(FAST_BCRYPT, '--peer-trusted-ca-file=bundle.pem', *TLS_TIMING)
-    cluster.expect_no_finding()
-    cluster.expect_no_alert(3)
-    assert 'peer-ca-shared' not in cluster[1].log()
-    cluster.enable_auth()
-    cluster.expect(WARNING, {('peer-ca-shared', 0): 'nodes 1, 2, 3'})
-    wait('warnings', lambda: all('event=peer-ca-shared' in member.log() for member in cluster))
 
 
 @scenario

@@ -184,15 +184,16 @@ def test_bundle_has_no_secret_and_tolerates_a_lost_member(new_cluster):
     leader = enable_auth(cluster.leader())
     follower, lost = cluster.others(leader)
     lost.kill()
-    leader.wait_log('event=peer-auth-missing')
+    leader.wait_log('event=peer-lost')
     files = read_bundle(leader, 'a.tar.gz', user_flag('root'))
     assert 'member-unreachable' in files['doctor.txt'] and lost.client in files['errors.txt']
     for each in (leader, follower):
         assert json.loads(files[f'node-{each.id}/status.json'])['node_id'] == str(each.id)
         assert 'bcrypt-cost' in files[f'node-{each.id}/settings.txt']
         assert 'lockstep_voters 3' in files[f'node-{each.id}/metrics.txt']
-    assert 'event=peer-auth-missing' in files[f'node-{leader.id}/warnings.txt']
-    assert not [word for word in ('private-', password('root')) if word in str(files)]
+    assert 'event=peer-lost' in files[f'node-{leader.id}/warnings.txt']
+    peer_secrets = (leader.data_dir / 'peer-secret').read_text().split()
+    assert not [word for word in ('private-', password('root'), *peer_secrets) if word in str(files)]
     named = str(read_bundle(leader, 'b.tar.gz', user_flag('root'), '--with-names'))
     assert 'private-key' in named and 'private-value' not in named
     denied = str(read_bundle(leader, 'c.tar.gz', user_flag('alice'), '--with-names'))

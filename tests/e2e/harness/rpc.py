@@ -17,7 +17,8 @@ def generate_modules():
         sys.path.insert(0, directory)
         try:
             return {name: importlib.import_module(f'net.proto.{name}_pb2')
-                    for name in ('kv', 'cluster', 'health', 'reflection_v1', 'reflection_v1alpha', 'etcd.rpc')}
+                    for name in ('kv', 'cluster', 'peer', 'forming', 'health',
+                                 'reflection_v1', 'reflection_v1alpha', 'etcd.rpc')}
         finally:
             sys.path.remove(directory)
 

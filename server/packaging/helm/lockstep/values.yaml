@@ -34,6 +34,14 @@ tls:
   # Mutual TLS on the client port: clients need a certificate of its ca.crt. lockstepctl in the pods presents its tls.crt.
   clientSecret: ""
 
+# Without tls.peerSecret, a pod with an empty volume joins by a secret that the chart generates. `helm template` generates
+# another each time, so with it, name a Secret whose key `secret` has at least 32 random characters.
+existingJoinSecret: ""
+
+# A NetworkPolicy that admits only the members to the peer port, and everybody to the other ports. auto: only if Helm
+# sees that the namespace has no other policy, because this one would widen it. always, or never.
+networkPolicy: auto
+
 # Claims cannot be added to a StatefulSet, removed or changed: to change `storage` or `backup.storage`, uninstall the
 # release and install it again. Existing claims are kept as they are.
 storage:

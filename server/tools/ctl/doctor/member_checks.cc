@@ -216,17 +216,17 @@ void CheckPeerPorts(const Responses& members, Findings* found) {
         {&findings::kPeerAuthMissing, 0,
          absl::StrCat("authentication is enabled without peer certificates on ", FormatNodes(nodes),
                       ", so anyone who reaches the peer port can pose as a member and bypass it"),
-         "Set peer-cert-file, peer-key-file and peer-trusted-ca-file on all members (security.md). "
+         "Upgrade all members beyond release 0.5, after which they authenticate each other. "
          "Until then, let only members reach the peer port."});
   }
   if (const auto& nodes = by_cause[v1::PeerPortRisk::SHARED_CA]; !nodes.empty()) {
-    found->push_back({&findings::kPeerCaShared, 0,
-                      absl::StrCat("one CA is in both trusted-ca-file and peer-trusted-ca-file of ",
-                                   FormatNodes(nodes),
-                                   ", so every client certificate can pose as a member and bypass "
-                                   "authentication"),
-                      "Give the members a CA of their own (security.md). With etcd's flags, "
-                      "--peer-cert-allowed-cn or --peer-cert-allowed-hostname is enough."});
+    found->push_back(
+        {&findings::kPeerCaShared, 0,
+         absl::StrCat("one CA is in both trusted-ca-file and peer-trusted-ca-file of ",
+                      FormatNodes(nodes),
+                      ", so every client certificate can pose as a member and bypass "
+                      "authentication"),
+         "Upgrade all members beyond release 0.5, or give them a CA of their own (security.md)."});
   }
 }
 

@@ -6,6 +6,10 @@
 {{ .Values.clusterName | default (include "lockstep.name" .) }}
 {{- end }}
 
+{{- define "lockstep.joinSecret" -}}
+{{ .Values.existingJoinSecret | default (print (include "lockstep.name" .) "-join") }}
+{{- end }}
+
 {{/* A member's DNS name is POD.DOMAIN. */}}
 {{- define "lockstep.domain" -}}
 {{ include "lockstep.name" . }}-members.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}

@@ -8,7 +8,10 @@
   {{- fail (printf "%q cannot name a StatefulSet and a Service: set fullnameOverride to a DNS label of at most 52 characters that starts with a letter" $name) }}
 {{- end }}
 {{- if and .tls.serverSecret (not .tls.peerSecret) }}
-  {{- fail "tls.serverSecret needs tls.peerSecret: a plaintext peer port gives anybody access to all data" }}
+  {{- fail "tls.serverSecret needs tls.peerSecret: members would send each other all data in plaintext" }}
+{{- end }}
+{{- if and .existingJoinSecret .tls.peerSecret }}
+  {{- fail "set either existingJoinSecret or tls.peerSecret: members with certificates use no secret" }}
 {{- end }}
 {{- if and .tls.clientSecret (not .tls.serverSecret) }}
   {{- fail "tls.clientSecret needs tls.serverSecret: a plaintext client port verifies no certificates" }}

@@ -73,6 +73,8 @@ spec:
             - --peer-cert-file=/tls/peer/tls.crt
             - --peer-key-file=/tls/peer/tls.key
             - --peer-trusted-ca-file=/tls/peer/ca.crt
+            {{- else }}
+            - --peer-secret-file=/join/secret
             {{- end }}
             {{- if $secrets.server }}
             - --cert-file=/tls/server/tls.crt
@@ -134,11 +136,20 @@ spec:
             {{- range $role, $_ := $secrets }}
             - {name: {{ $role }}-tls, mountPath: /tls/{{ $role }}, readOnly: true}
             {{- end }}
+            {{- if not $secrets.peer }}
+            - {name: join-secret, mountPath: /join, readOnly: true}
+            {{- end }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
-      {{- if or $secrets .Values.backup.existingClaim .Values.extraVolumes }}
       volumes:
+        {{- if not $secrets.peer }}
+        - name: join-secret
+          secret:
+            secretName: {{ include "lockstep.joinSecret" . | quote }}
+            defaultMode: 288 # 0440
+            items: [{key: secret, path: secret}]
+        {{- end }}
         {{- with .Values.backup.existingClaim }}
         - name: backup
           persistentVolumeClaim: {claimName: {{ quote . }}}
@@ -157,7 +168,6 @@ spec:
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
-      {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {{- include "lockstep.claimSpec" .Values.storage | nindent 8 }}
