@@ -348,6 +348,9 @@ class Replica {
   // Whether that checkpoint waits for the end of an entry.
   bool defers_checkpoint() const;
 
+  // Erases the entries that the last checkpoint covers from the log's file. See raft::Node::EraseLog().
+  void EraseLog(Instant now);
+
   // Moves out all work produced since the last call.
   [[nodiscard]] Effects TakeEffects();
 

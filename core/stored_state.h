@@ -30,6 +30,8 @@ struct StoredState {
   raft::ReceivedParts received;  // the stored chunks of an incomplete snapshot
   // The last entry that the previous process applied, if it stopped cleanly and recorded that.
   std::optional<raft::LogPosition> applied_at_stop = {};
+  // The wall clock at the start. Only the first leader after a restore uses it (core/kv/machine/revision_skip.h).
+  Duration unix_time = {};
 };
 
 // The changes applied since the last checkpoint, to write to state.db in one transaction. Report completion with

@@ -331,9 +331,10 @@ class Client {
 
   // Passes one member's snapshot, a file in etcd's format, to `take` piece by piece. If it returns
   // false, the outcome is kClosed. The timeout is for reaching a member; the transfer has none and is
-  // not retried. Returns the size in bytes.
+  // not retried. Returns the size in bytes. A member that may lack acknowledged writes refuses, unless
+  // `allows_stale` is set.
   Outcome<std::uint64_t> Snapshot(const std::function<bool(std::string_view piece)>& take,
-                                  CallOptions options = {});
+                                  CallOptions options = {}, bool allows_stale = false);
 
   // Raises the store's revision to `at_least` if it is lower, and compacts all history before
   // `at_least`. No key changes. Idempotent. Returns the store's revision. A cluster that cannot do it

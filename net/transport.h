@@ -21,6 +21,11 @@ namespace lockstep::net {
 
 // With the value "true", a call of etcd's API is not held during an election: its client tries another member.
 inline constexpr char kNoWaitHeader[] = "lockstep-no-wait";
+// With the value "true", Maintenance.Snapshot also sends data that may lack acknowledged writes. Without it, the refusal
+// of such data ends with the advice.
+inline constexpr char kAllowStaleHeader[] = "lockstep-allow-stale";
+inline constexpr char kAllowStaleAdvice[] =
+    "'lockstepctl snapshot save --allow-stale' saves what this member has";
 
 // Shows a peer port that the caller is a member (server/shell/peers/secrets.h).
 inline constexpr char kPeerProofHeader[] = "lockstep-peer-proof";

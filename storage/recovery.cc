@@ -134,7 +134,7 @@ kv::Image BeginningOf(const LastState& old, NodeId node, raft::Member member) {
   return kv::MakeRecoveredImage(
       old.image, {.begins_at = {SkipFrom(old.last.index.value,
                                          std::uint64_t{std::numeric_limits<std::int64_t>::max()})},
-                  .revision = {SkipFrom(old.image.summary.revision.value, kv::kRevisionMax)},
+                  .revision = kv::RevisionAfterSkip(old.image.summary.revision, old.skip),
                   .certain = old.revision,
                   .membership = std::move(members)});
 }

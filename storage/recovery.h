@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "core/kv/machine/revision_skip.h"
 #include "core/kv/rows.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
@@ -23,11 +24,8 @@
 
 namespace lockstep::storage {
 
-// Others may have gone on from what this node has, and clients remember the numbers that they were
-// given: entries' indexes, which name sessions, and revisions, on which conditions are. The new
-// cluster skips so many of each. That is what 100,000 writes a second use up in 115 days, more than
-// anybody can be behind and still be the best there is; and revisions, which have 47 bits, suffice
-// for 140 recoveries.
+// Others may have gone on from what this node has, and clients remember the indexes of entries, which name their
+// sessions. The new cluster skips so many: what 100,000 writes a second use up in 115 days.
 inline constexpr std::uint64_t kNumbersSkipped = 1'000'000'000'000;
 
 // All entries of the log count as committed.
@@ -41,7 +39,8 @@ struct LastState {
   std::size_t keys = 0;    // in it
   // If it is set, `image` leaves out the rows of keys that state.db has, and this reads them.
   std::function<absl::Status(const TakeRow&)> read_stored = nullptr;
-  Losses losses = {};  // by corrupt values, if the files were locked with Data::kIndex
+  Losses losses = {};        // by corrupt values, if the files were locked with Data::kIndex
+  kv::SkipSource skip = {};  // the caller sets it, for the revision of the new cluster
 };
 
 // Takes what `files`, those in `folder`, held when they were locked; they must outlive the result. DataLoss, which names the

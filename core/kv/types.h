@@ -361,6 +361,8 @@ struct HistoryRow {
   std::uint64_t sweep = 0;
   // The highest ID of an erased row that had a carry (core/kv/format/tables.h), so that it is not reused.
   std::uint64_t erased_carry = 0;
+  // Set by a restore, until a Compact advances the revision (core/kv/machine/revision_skip.h).
+  bool awaits_skip = false;
   friend bool operator==(const HistoryRow&, const HistoryRow&) = default;
 };
 

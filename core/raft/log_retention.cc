@@ -39,7 +39,8 @@ Index NeedsAfter(const Node& node, const Progress& progress) {
 
 }  // namespace
 
-LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSender& view) {
+LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSender& view,
+                                            bool retains) {
   Index replicated = covered_;  // by all live followers that need no snapshot
   bool sends_snapshot = false;
   const bool is_leader = node.role() == Role::kLeader;
@@ -81,6 +82,9 @@ LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSend
       })) {
     to = view.keeps_log_after();
     defers_compaction_ = true;
+  }
+  if (!retains) {
+    to = covered_;
   }
   // Only the log shows that a cluster whose members agreed on their first configuration is still new.
   const MembershipAt& committed = node.committed_membership();

@@ -40,8 +40,9 @@ class LogRetention {
     // Set if the entries after the snapshot are not kept, which makes it useless.
     bool closes_view = false;
   };
-  // `view` is the snapshot that `node` sends to followers, if it is open.
-  Decision Decide(const Node& node, const SnapshotSender& view);
+  // `view` is the snapshot that `node` sends to followers, if it is open. Unless it `retains`, the log keeps no
+  // checkpointed entries.
+  Decision Decide(const Node& node, const SnapshotSender& view, bool retains);
   // Whether the last decision kept entries for a follower, and should be made again later.
   bool defers_compaction() const { return defers_compaction_; }
 

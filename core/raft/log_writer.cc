@@ -55,6 +55,11 @@ void LogWriter::ResetTo(LogPosition snapshot) {
   Pending().reset_to = snapshot;
 }
 
+void LogWriter::EraseDropped() {
+  Pending().erases_dropped = true;
+  erasing_write_ = last_write_.Next();
+}
+
 std::optional<Write> LogWriter::TakeWrite(Instant now) {
   if (!pending_) {
     return std::nullopt;

@@ -34,6 +34,7 @@ class LogWriter {
   void TruncateFrom(Index index);  // Append() must follow
   void CompactTo(LogPosition base) { Pending().compact_to = base; }
   void ResetTo(LogPosition snapshot);
+  void EraseDropped();
 
   // Returns the next write, if there are changes. It is in flight from `now` on.
   std::optional<Write> TakeWrite(Instant now);
@@ -47,6 +48,7 @@ class LogWriter {
 
   const Durability& durability() const { return durability_; }
   bool HardStateIsDurable() const { return hard_state_write_ <= durability_.persisted(); }
+  bool is_erasing() const { return erasing_write_ > durability_.persisted(); }
   // Returns when the oldest write in flight will have taken `timeout`, or Never() if there is none.
   Instant OverdueAt(Duration timeout) const {
     return in_flight_.empty() ? Instant::Never() : in_flight_.front().second + timeout;
@@ -74,6 +76,7 @@ class LogWriter {
   std::optional<Write> pending_;
   WriteId last_write_;
   WriteId hard_state_write_;                           // may still be pending
+  WriteId erasing_write_;                              // the same
   std::deque<std::pair<WriteId, Instant>> in_flight_;  // with their start times
   std::size_t held_max_;
   std::deque<Held> held_;

@@ -297,6 +297,8 @@ struct Write {
   std::vector<Entry> entries;
   // Set: entries up to and including this one are no longer needed. Its term is kept.
   std::optional<LogPosition> compact_to;
+  // Afterwards, no entry that the log has dropped remains in the file.
+  bool erases_dropped = false;
 
   friend bool operator==(const Write&, const Write&) = default;
 };

@@ -163,6 +163,10 @@ class Node {
   // The owner's durable state covers `index`: compacts the log as LogRetention decides.
   // REQUIRES: index <= appliable_index().
   void CheckpointCovers(Index index, bool save_space = false);
+  // Drops all entries that the last checkpoint covers, and has them erased from the log's file. A leader spills those
+  // that a follower lacks. is_erasing_log() until that is durable.
+  void EraseLog();
+  bool is_erasing_log() const { return writer_.is_erasing(); }
 
   // Spilled entries may take `disk_bytes`. A snapshot would have about `data_bytes`.
   void SetSpillSpace(std::uint64_t disk_bytes, std::uint64_t data_bytes) {
@@ -368,7 +372,7 @@ class Node {
   // ---- node_snapshots.cc
   void ReadSnapshots();
   void CloseView();
-  void CompactLog();
+  void CompactLog(bool retains = true);
   void ReadSpilled();
   void AnswerPart(LogPosition last_included, std::uint64_t offset, std::uint64_t next);
   void ForgetReceived();

@@ -18,8 +18,13 @@ void Node::CheckpointCovers(Index index, bool save_space) {
   CompactLog();
 }
 
-void Node::CompactLog() {
-  const auto [to, spill_after, closes_view] = retention_.Decide(*this, sender_);
+void Node::EraseLog() {
+  CompactLog(/*retains=*/false);
+  writer_.EraseDropped();
+}
+
+void Node::CompactLog(bool retains) {
+  const auto [to, spill_after, closes_view] = retention_.Decide(*this, sender_, retains);
   if (closes_view) {
     if (const auto* leader = std::get_if<Leader>(&role_)) {
       for (const auto& [peer, progress] : leader->peers) {

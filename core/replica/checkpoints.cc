@@ -39,6 +39,9 @@ void Checkpoints::EntryApplied(std::size_t bytes, std::uint64_t removed_bytes) {
   bytes_ += bytes;
 }
 
+// Until a checkpoint removes them, compacted values count as in use, and their space is not reused.
+void Checkpoints::SweepEnded() { requested_ = requested_ || removed_bytes_ >= bytes_max_ / 8; }
+
 std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short) {
   const bool is_due = entries_ + stagger_entries_ >= entries_max_ ||
                       bytes_ + stagger_bytes_ >= bytes_max_ || removed_bytes_ >= 2 * bytes_max_ ||

@@ -27,6 +27,8 @@ class Checkpoints {
 
   // Counts an entry that added `bytes`, and during which compaction removed `removed_bytes`.
   void EntryApplied(std::size_t bytes, std::uint64_t removed_bytes = 0);
+  // A compaction has erased its last version. Requests a checkpoint if that has much to remove.
+  void SweepEnded();
   // Counts bytes of that entry that are in no log entry. copied_bytes() is their total until they are stored.
   void AddCopied(std::uint64_t bytes) { copied_bytes_ += bytes; }
   std::uint64_t copied_bytes() const {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/kv/machine/revision_skip.h"
 #include "core/leases/lease_authority.h"
 #include "core/memory/ledger.h"
 #include "core/raft/foreign_nodes.h"
@@ -43,7 +44,7 @@ namespace lockstep {
 class Replica::Impl {
  public:
   Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
-       Random random)
+       Random random, Duration unix_time)
       : config_(config),
         // A message is a value and its predecessor, both encoded.
         memory_(config.memory_bytes_max, 4 * config.limits.request_bytes_max),
@@ -67,7 +68,9 @@ class Replica::Impl {
         commit_notice_(config.commit_notice_delay),
         watches_(config.watch_progress_interval, config.watch_limits,
                  {config.slice_units, config.load_bytes}, &loads_, &memory_),
-        replay_(replay) {
+        replay_(replay),
+        skip_source_{.unix_time = unix_time, .random = random.Child(kSkipStream).Next()},
+        started_(node_.now()) {
     ConfigureMachine();
     // No request or heartbeat waits during startup, so apply as many slices as possible.
     do {
@@ -236,6 +239,12 @@ class Replica::Impl {
     ProcessAfterInput();
   }
 
+  void EraseLog(Instant now) {
+    node_.TimeIs(now);
+    node_.EraseLog();
+    ProcessAfterInput();
+  }
+
   bool defers_checkpoint() const { return checkpoints_.is_requested() && machine_.is_applying(); }
 
   Effects TakeEffects();
@@ -269,16 +278,21 @@ class Replica::Impl {
  private:
   static constexpr std::uint64_t kScrubStream = 1;  // of the replica's random numbers
   static constexpr std::uint64_t kLeaseStream = 2;
+  static constexpr std::uint64_t kSkipStream = 3;
 
   // The values that are compared before and after an entry is applied.
   struct ApplyMarks {
     static ApplyMarks Of(const kv::Machine& machine) {
       const kv::History& history = machine.store().history();
-      return {history.compacted(), history.erased_bytes(),
+      return {history.compacted(),
+              history.is_sweeping(),
+              history.erased_bytes(),
               machine.store().kept_value_bytes() + machine.hosted().saved_bytes(),
-              machine.auth().state(), machine.standby().state().mode};
+              machine.auth().state(),
+              machine.standby().state().mode};
     }
     Revision compacted;
+    bool is_sweeping = false;
     std::uint64_t erased_bytes = 0;
     std::uint64_t kept_value_bytes = 0;  // bytes written to the state that no log entry contains
     kv::AuthRow auth;
@@ -410,8 +424,10 @@ class Replica::Impl {
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
   // Whether the members' data differs, and no majority says which is right.
   bool IsDisputed() const { return digests_.disputed() != Index(); }
+  // After a restore, requests and watches wait until the first leader has skipped revisions.
+  bool AwaitsSkip() const { return machine_.store().history().awaits_skip(); }
   bool MayStartWatches() const {
-    return MayServeLocalState() && !IsDisputed() && !machine_.is_unloaded();
+    return MayServeLocalState() && !IsDisputed() && !machine_.is_unloaded() && !AwaitsSkip();
   }
 
   // Whether this node leads, and committed entries may be missing from its applied state.
@@ -482,6 +498,7 @@ class Replica::Impl {
   void ProcessAfterInput();
   // The credentials of the commands that a leader proposes itself.
   kv::Credentials OwnCredentials() const;
+  void SkipRevisionsIfDue();
   void CompactIfDue(bool lacks_space);
   void EvictSessionsIfDue();
   // Routes again the requests that waited for the applied state to be confirmed as current.
@@ -575,6 +592,9 @@ class Replica::Impl {
   CommitNotice commit_notice_;
   Watches watches_;
   Replay replay_;  // after a restart, tracks catching up with the state that was served before
+  kv::SkipSource skip_source_;  // as of started_
+  Instant started_;
+  Term skip_proposed_in_;
   LagTracker lag_;
   HeldCommands held_;
   std::optional<Index>

@@ -25,6 +25,7 @@ void Replica::Impl::ProcessAfterInput() {
   ApplyCommitted();
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
+  SkipRevisionsIfDue();
   CompactIfDue(node_.LacksSpace());  // before held commands fill the log again
   EvictSessionsIfDue();
   ProceedWithLeases();
@@ -44,6 +45,21 @@ void Replica::Impl::ProcessAfterInput() {
 // An entry that is not applied yet may enable authentication.
 kv::Credentials Replica::Impl::OwnCredentials() const {
   return machine_.rules() >= raft::kRulesWithAuth ? kv::Credentials::Member() : kv::Credentials();
+}
+
+// An earlier leader's entry may still do it, until one of this term is applied.
+void Replica::Impl::SkipRevisionsIfDue() {
+  if (!AwaitsSkip() || node_.role() != raft::Role::kLeader || LeadsWithStaleState() ||
+      skip_proposed_in_ == node_.current_term()) {
+    return;
+  }
+  kv::SkipSource source = skip_source_;
+  source.unix_time = source.unix_time + (node_.now() - started_);
+  const kv::Compact skip{kv::RevisionAfterSkip(machine_.revision(), source), /*advances=*/true};
+  if (std::holds_alternative<raft::LogPosition>(
+          node_.Propose(kv::EncodeCommand(skip, OwnCredentials()), node_.now()))) {
+    skip_proposed_in_ = node_.current_term();
+  }
 }
 
 // reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
@@ -126,8 +142,8 @@ void Replica::Impl::ReleaseHeld() {
   if (releases_forwards && is_forwards_turn_) {
     ReleaseForwards();
   }
-  if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !IsLogFull() &&
-      (has_new_space || !HoldsWrites())) {
+  if (!held_.empty() && !AwaitsSkip() && !AwaitsVersion() && !node_.is_transferring() &&
+      !IsLogFull() && (has_new_space || !HoldsWrites())) {
     for (Request& request : held_.Release(requests_)) {
       RouteRequest(std::move(request), node_.now());
     }
@@ -258,6 +274,9 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
   checkpoints_.EntryApplied(
       entry.payload.size() + after.kept_value_bytes - before_entry_.kept_value_bytes,
       after.erased_bytes - before_entry_.erased_bytes);
+  if (before_entry_.is_sweeping && !after.is_sweeping) {
+    checkpoints_.SweepEnded();
+  }
   checkpoints_.AddCopied(after.kept_value_bytes - before_entry_.kept_value_bytes);
   digests_.EntryApplied(entry, machine_);  // may record a hash of the data, to compare with peers
   requests_.EntryApplied(entry, std::move(result));

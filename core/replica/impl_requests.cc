@@ -150,6 +150,8 @@ void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirm
                                           .leader = {},
                                           .text = kDataInconsistent,
                                           .is_state_unconfirmed = true});
+  } else if (AwaitsSkip()) {
+    held_.Hold(std::move(request), requests_);
   } else if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
     const bool is_behind =

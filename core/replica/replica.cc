@@ -255,8 +255,8 @@ std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState s
     node->RestoreCommitIndex(may_have_applied.index);
   }
   const Replay replay(config.raft.id, may_have_applied, stopped_cleanly);
-  return Replica(
-      std::make_unique<Impl>(config, *std::move(node), *std::move(machine), replay, random));
+  return Replica(std::make_unique<Impl>(config, *std::move(node), *std::move(machine), replay,
+                                        random, stored.unix_time));
 }
 
 Replica::Replica(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -307,6 +307,7 @@ bool Replica::is_applying() const { return impl_->is_applying(); }
 bool Replica::may_require_auth() const { return impl_->MayRequireAuth(); }
 void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }
 void Replica::RequestCheckpoint(Instant now) { impl_->RequestCheckpoint(now); }
+void Replica::EraseLog(Instant now) { impl_->EraseLog(now); }
 bool Replica::defers_checkpoint() const { return impl_->defers_checkpoint(); }
 Effects Replica::TakeEffects() { return impl_->TakeEffects(); }
 Status Replica::GetStatus(Instant now) const { return impl_->GetStatus(now); }

@@ -8,6 +8,7 @@
 #include <tuple>
 #include <utility>
 
+#include "core/kv/machine/revision_skip.h"
 #include "core/kv/mvcc/change_finder.h"
 #include "core/kv/mvcc/versions.h"
 #include "core/replica/watch_events.h"
@@ -206,6 +207,10 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
 
   const Revision next = request.start == Revision() ? machine.revision().Next() : request.start;
   created.resume_revision = next;
+  if (kv::IsOfAnotherHistory(next, machine.revision(), machine.store().history().compacted())) {
+    created.next = next;
+    return CancelCompacted(created, machine.revision(), machine.revision());
+  }
   if (next > machine.revision() && keeps_history_) {
     created.next = next;
     AddToIndex(created);

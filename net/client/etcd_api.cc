@@ -232,7 +232,7 @@ Outcome<std::vector<std::int64_t>> Client::LeaseKeepAlive(const std::vector<std:
 }
 
 Outcome<std::uint64_t> Client::Snapshot(const std::function<bool(std::string_view)>& take,
-                                        CallOptions options) {
+                                        CallOptions options, bool allows_stale) {
   constexpr Method kMethod = {
       "/etcdserverpb.Maintenance/Snapshot", Idempotency::kReadOnly, [](const Error& error) {
         if (error.kind == ErrorKind::kNotReady && error.cause == ErrorCause::kUnauthenticated) {
@@ -244,6 +244,9 @@ Outcome<std::uint64_t> Client::Snapshot(const std::function<bool(std::string_vie
   const auto receive = [&](const std::string& address,
                            CallParameters parameters) -> std::optional<Error> {
     parameters.deadline = Instant::Never();
+    if (allows_stale) {
+      parameters.headers.emplace_back(kAllowStaleHeader, "true");
+    }
     const std::unique_ptr<CallStream> stream =
         caller_->Open(address, kMethod.path, parameters, /*needs_leader=*/false);
     stream->Write(pb::SnapshotRequest().SerializeAsString());

@@ -1,5 +1,5 @@
 # The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
-foreach layer : ['base', 'rpc', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'backup', 'standby', 'native',
+foreach layer : ['base', 'rpc', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'standby', 'backup', 'native',
     'etcd', 'membership', 'assembly']
   subdir(layer)
 endforeach

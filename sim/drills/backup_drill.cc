@@ -138,7 +138,7 @@ class BackupRotationDrill : public OfflineDrill {
         database[database.find(kBackedUpValue)] = '?';
       }
       LOCKSTEP_RETURN_IF_ERROR(sink(database, 0));
-      return server::Exported{.revision = {member + 1}, .hash = hash.Finish()};
+      return server::Exported{.revision = {2}, .hash = hash.Finish()};
     };
     return directory->Add(now_, raft::MembershipOf({{1}, {2}, {3}}), write);
   }

@@ -3,6 +3,7 @@
 // and must never delete data. They also change, lose and move wal-dir (wal_directory.h): the log must follow that
 // setting, and never roll back.
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -21,7 +22,6 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/datadir/sealed_text.h"
 #include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
 #include "sim/drills/bolt_files.h"
@@ -35,17 +35,17 @@ namespace {
 
 constexpr char kDataDir[] = "/data";
 constexpr char kMember[] = "/data/member";
-constexpr char kLink[] = "/data/member-link";
-constexpr char kPlaceholderPath[] = "/data/member/snap/db/lockstep";
-constexpr char kMembers[] = "/data/members";
-constexpr char kOldRestore[] = "/old-restore";
+constexpr char kInside[] = "/data/member/lockstep";
+constexpr char kLink[] = "/data/member/lockstep/member-link";
+constexpr char kMembers[] = "/data/member/lockstep/members";
 
 // Arguments of OfflineDrill::Interrupt().
 constexpr std::uint64_t kStopSteps = 8;
 constexpr std::uint64_t kRelinkSteps = 28;
+constexpr std::uint64_t kMoveFilesSteps = 60;
 constexpr std::uint64_t kMoveLogSteps = 38;
-constexpr std::uint64_t kNewDataSteps = 96;
-constexpr std::uint64_t kImportSteps = 111;
+constexpr std::uint64_t kNewDataSteps = 120;
+constexpr std::uint64_t kImportSteps = 135;
 
 // The format is described in server/node/etcd_files/restored_wal.h. Field numbers are those of etcd's messages.
 class WalWriter {
@@ -160,13 +160,12 @@ class MemberDirectoryDrill : public OfflineDrill {
     flags_.data_dir = kDataDir;
     flags_.advertise_peer = flags_.listen_peer = server::Address{"m", 2380};
     flags_.advertise_client = flags_.listen_client = server::Address{"m", 2379};
-    flags_.etcd.emplace();
+    flags_.etcd.emplace().uses_member_directory = true;
     flags_.etcd->name = "m";
     flags_.etcd->initial_cluster = {{"m", *flags_.advertise_peer}};
   }
 
   void Run() {
-    WriteRestore(kOldRestore);
     if (random().Chance(1, 2)) {
       NoteStep("first start");
       StartUntilDone(ExpectEmpty(), kNewDataSteps);
@@ -192,7 +191,7 @@ class MemberDirectoryDrill : public OfflineDrill {
     NoteStep("first start");
     TryStart(ExpectEmpty());
     bool is_stopped = random().Chance(1, 2) && Stop();
-    std::string copy = disk().Content(kPlaceholderPath);
+    std::string copy = disk().Content(kLink);
     if (is_stopped) {
       NoteStep("current copy put back");
       PutCopyBack(copy, /*overwrites=*/false);
@@ -204,16 +203,9 @@ class MemberDirectoryDrill : public OfflineDrill {
     const bool is_live_copy = random().Chance(1, 2);
     if (is_live_copy) {
       NoteStep("copied while running");
-      copy = placeholder_before_write_;
+      copy = link_before_write_;
     }
     is_stopped = random().Chance(1, 2) && Stop();
-    const std::size_t latest = current_;
-    const bool is_set_aside = random().Chance(1, 3);
-    if (is_set_aside) {
-      NoteStep("deleted");
-      Remove(kMember);
-      StartUntilDone(ExpectEmpty(), kNewDataSteps);
-    }
     NoteStep("outdated copy put back");
     // After a crash, overwriting member/ with a copy from that run changes nothing that a start could see.
     PutCopyBack(copy, (is_stopped || !is_live_copy) && random().Chance(1, 2));
@@ -223,7 +215,7 @@ class MemberDirectoryDrill : public OfflineDrill {
     ExpectRefusal();
     NoteStep("the error's advice followed");
     Remove(refusal().substr(refusal().rfind(' ') + 1));
-    StartUntilDone(latest, is_set_aside ? kNewDataSteps : kRelinkSteps);
+    StartUntilDone(current_, kRelinkSteps);
     CheckNothingIsDeleted();
   }
 
@@ -241,13 +233,12 @@ class MemberDirectoryDrill : public OfflineDrill {
   }
   void Remove(const std::string& path) { Check(server::RemoveAll(files(), path)); }
 
-  void PutCopyBack(const std::string& placeholder, bool overwrites) {
+  // A start judges a copy by its link alone.
+  void PutCopyBack(const std::string& link, bool overwrites) {
     if (!overwrites) {
-      Remove(kMember);
-      Check(
-          server::MakeDirectories(files(), std::filesystem::path(kPlaceholderPath).parent_path()));
+      Remove(kLink);
     }
-    disk().Replace(kPlaceholderPath, placeholder);
+    disk().Replace(kLink, link);
   }
 
   EtcdRestore WriteRestore(const std::string& directory, bool etcd_has_run = false) {
@@ -343,9 +334,12 @@ class MemberDirectoryDrill : public OfflineDrill {
     }
     Remove(kMember);
     Move(Saved(before), kMember);
-    // Data without a link is never set aside.
-    const bool has_state = disk().Exists("/data/state.db") && !disk().Exists("/data/restored.new");
-    if (!disk().Exists(kLink) && (disk().Exists("/data/log.db") || has_state)) {
+    // The interrupted start may have left files beside member/.
+    const bool has_files = std::ranges::any_of(NamesIn(kDataDir), [](const std::string& name) {
+      return name.find(".db") != std::string::npos;
+    });
+    if (disk().Exists("/data/log.db") ||
+        (has_files && !server::MayExist(files(), "/data/restored.new"))) {
       ExpectRefusal();
       return false;
     }
@@ -354,8 +348,11 @@ class MemberDirectoryDrill : public OfflineDrill {
   }
 
   void TryUnusualState() {
-    Remove(kMember);
-    switch (random().Below(8)) {
+    const std::uint64_t choice = random().Below(7);
+    if (choice < 3) {
+      Move(kMember, Saved(current_));
+    }
+    switch (choice) {
       case 0:
         NoteStep("replaced by what etcd has run on");
         WriteRestore(kMember, /*etcd_has_run=*/true);
@@ -371,39 +368,19 @@ class MemberDirectoryDrill : public OfflineDrill {
         disk().MakeMountPoint(absl::StrCat(kMember, random().Chance(1, 2) ? "" : "/snap"));
         break;
       case 3:
-        NoteStep("replaced by another node's");
-        Check(server::MakeDirectories(files(), "/other"));
-        Check(server::LinkMemberDirectory(host(), "/other"));
-        Move("/other/member", kMember);
-        break;
-      case 4:
-        NoteStep("deleted, and started without etcd's flags");
-        flags_ = FlagsOf(kDataDir, "lockstep", datasets_[current_].identity.node);
-        break;
-      case 5:
-        NoteStep("unlinked, with a newer restore");
-        Remove(kLink);
+        NoteStep("a restore copied over it");
+        Remove(absl::StrCat(kMember, "/snap"));
         WriteRestore(kMember);
         break;
-      case 6:
-        NoteStep("unlinked, with an older restore");
-        Remove(kLink);
-        Move(kOldRestore, kMember);
-        return StartUntilDone(current_, kRelinkSteps);
       default:
-        NoteStep("deleted under release 0.2");
-        WriteMembersAsOlderRelease();
-        return StartUntilDone(current_, kRelinkSteps);
+        NoteStep("files moved out for a rollback");
+        if (choice == 4) {
+          Interrupt(kMoveFilesSteps);
+        }
+        RunCommand([this] { return server::MoveOutOfMember(files(), kDataDir); }).IgnoreError();
+        return StartUntilDone(current_, kMoveFilesSteps);
     }
     ExpectRefusal();
-  }
-
-  // Release 0.2 omits the file's first comment.
-  void WriteMembersAsOlderRelease() {
-    std::string body(server::Unseal(disk().Content(kMembers)).value_or(""));
-    const std::size_t comment = body.find('#');
-    body.erase(comment, body.find('\n', comment) + 1 - comment);
-    disk().Replace(kMembers, server::Seal(body));
   }
 
   // ---- The node
@@ -424,7 +401,7 @@ class MemberDirectoryDrill : public OfflineDrill {
       Interrupt(kStopSteps);
     }
     const bool is_done =
-        RunCommand([this] { return server::StampMemberAtStop(files(), kDataDir); }).ok();
+        RunCommand([this] { return server::StampMemberAtStop(files(), kInside); }).ok();
     NoteStep(is_done ? "stopped" : "failed to stop");
     return is_done;
   }
@@ -453,13 +430,11 @@ class MemberDirectoryDrill : public OfflineDrill {
       LoadValues(*node);
       CheckDataset(*node, expected);
       CheckWalDirectory(*node);
-      placeholder_before_write_ =
-          disk().Exists(kPlaceholderPath) ? disk().Content(kPlaceholderPath) : "";
+      link_before_write_ = disk().Exists(kLink) ? disk().Content(kLink) : "";
       Write(*node);
       disk().KillProcess();  // leaves write-ahead logs behind
     }
     CutPower(CrashMode::kDropAll);
-    AddOperatorFiles();
     return true;
   }
 
@@ -543,34 +518,12 @@ class MemberDirectoryDrill : public OfflineDrill {
 
   // ---- INVARIANT 1
 
-  std::vector<std::string> SetAsideDirectories() {
-    std::vector<std::string> directories;
-    for (const std::string& name : NamesIn(kDataDir)) {
-      if (name.starts_with("replaced-")) {
-        directories.push_back(absl::StrCat(kDataDir, "/", name));
-      }
-    }
-    return directories;
-  }
-
-  void AddOperatorFiles() {
-    for (const std::string& directory : SetAsideDirectories()) {
-      if (random().Chance(1, 2)) {
-        notes_.push_back(directory + "/notes");
-        disk().Replace(notes_.back(), "the operator's");
-      }
-    }
-  }
-
   void CheckNothingIsDeleted() {
     CutPower(CrashMode::kRandom);
-    for (const std::string& path : notes_) {
-      if (!disk().Exists(path)) {
-        Fail("the node deleted ", path, ", but must keep the operator's files");
-      }
+    std::vector<std::string> directories = {kInside};
+    for (std::size_t i = 0; i < datasets_.size(); ++i) {
+      directories.push_back(Saved(i) + "/lockstep");
     }
-    std::vector<std::string> directories = SetAsideDirectories();
-    directories.emplace_back(kDataDir);
     std::vector<Dataset> missing = datasets_;
     for (const std::string& directory : directories) {
       const absl::StatusOr<storage::Identity> identity =
@@ -585,7 +538,7 @@ class MemberDirectoryDrill : public OfflineDrill {
     }
     if (!missing.empty()) {
       Fail("the data of incarnation ", missing.front().incarnation, " at index ",
-           missing.front().applied, " is gone, but must be in use or in a replaced-* directory");
+           missing.front().applied, " is gone, but must be in use or in a saved member/");
     }
   }
 
@@ -594,8 +547,7 @@ class MemberDirectoryDrill : public OfflineDrill {
   server::Settings flags_;
   std::vector<Dataset> datasets_;
   std::size_t current_ = 0;
-  std::string placeholder_before_write_;
-  std::vector<std::string> notes_;  // the operator's files in replaced-* directories
+  std::string link_before_write_;
 };
 
 }  // namespace

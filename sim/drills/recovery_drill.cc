@@ -143,7 +143,7 @@ class RecoveryDrill : public OfflineDrill {
       write(server::kDivergedName, "diverged");
     }
     if (random().Chance(1, 4)) {
-      Check(server::LinkMemberDirectory(host(), kDirectory));
+      Check(server::WriteLink(files(), PathOf(server::kMemberLinkName), {.id = 1}));
     }
     CutPower(CrashMode::kKeepAll);
     for (const std::string& name : NamesIn(kDirectory)) {

@@ -20,6 +20,7 @@
 #include "core/base/buggify.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
+#include "core/kv/machine/revision_skip.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/restore.h"
@@ -128,9 +129,9 @@ class RestoreDrill : public OfflineDrill {
     options_.identity = {flags_.cluster_id(), flags_.node_id};
     options_.members = flags_.initial_membership();
     options_.checks_hash = random().Chance(2, 3);
-    options_.mark_compacted = random().Chance(1, 3);
-    if (options_.mark_compacted) {
-      options_.bump_revision = static_cast<std::uint64_t>(Pick(random(), {0, 1, 1'000'000'000}));
+    options_.keeps_history = random().Chance(1, 2);
+    if (!options_.keeps_history) {
+      options_.bump_revision = static_cast<std::uint64_t>(Pick(random(), {0, 0, 1, 1'000'000'000}));
     }
     if (random().Chance(1, 3)) {
       options_.revision = {OldestRevision().value +
@@ -220,7 +221,7 @@ class RestoreDrill : public OfflineDrill {
       options.revision = {is_compacted ? OldestRevision().value - 1 : model_.revision().value + 1};
     } else {
       options.bump_revision = kind == 1 ? 1 : kv::kRevisionMax;
-      options.mark_compacted = kind != 1;
+      options.keeps_history = kind == 1;
     }
     ExpectRefusal("invalid options must be refused as such", snapshot_, options,
                   {absl::StatusCode::kInvalidArgument});
@@ -258,8 +259,8 @@ class RestoreDrill : public OfflineDrill {
     return options_.revision == Revision() ? model_.revision() : options_.revision;
   }
   Revision ExpectedRevision() const {
-    return options_.bump_revision == 0 ? DataRevision()
-                                       : Revision{model_.revision().value + options_.bump_revision};
+    return options_.keeps_history ? DataRevision()
+                                  : Revision{model_.revision().value + options_.bump_revision};
   }
 
   // Each lease keeps its keys and gets its full TTL, which etcd's format rounds up to seconds.
@@ -279,7 +280,7 @@ class RestoreDrill : public OfflineDrill {
   }
 
   Revision ExpectedCompaction() const {
-    const bool has_only_present = options_.mark_compacted || !model_.store().keeps_history();
+    const bool has_only_present = !options_.keeps_history || !model_.store().keeps_history();
     return has_only_present && ExpectedRevision() > Revision{1} ? ExpectedRevision()
                                                                 : model_.store().compacted();
   }
@@ -460,11 +461,13 @@ class RestoreDrill : public OfflineDrill {
     }
     if (members == 1) {
       cluster.AwaitLeadership("backup", node);
-      if (const Revision first = cluster.PutAsMember(node, "k", "v");
-          first != ExpectedRevision().Next()) {
+      const Revision first = cluster.PutAsMember(node, "k", "v");
+      if (options_.awaits_skip() ? first.value <= ExpectedRevision().value + kv::kRevisionsSkipped
+                                 : first != ExpectedRevision().Next()) {
         Fail("the first write after the restore ",
-             first == Revision() ? "failed" : Sentence("got revision ", first),
-             ", but must get revision ", ExpectedRevision().Next());
+             first == Revision() ? "failed" : Sentence("got revision ", first), ", but must get ",
+             options_.awaits_skip() ? "a revision far beyond " : "revision ",
+             ExpectedRevision().Next());
       }
     }
     if (machines > 1) {

@@ -491,6 +491,24 @@ absl::Status BatchFile::Add(std::string_view content, std::uint64_t first) {
   return RecordSize();
 }
 
+absl::Status BatchFile::EraseObsolete() {
+  constexpr std::uint64_t kStepBlocks = kIoBytesMax / kLogBlockBytes;
+  const std::string filler = SizeBlock(recorded_);
+  std::string fillers;
+  for (const Run& run : free_) {
+    for (std::uint64_t at = run.begin; at < run.end; at += kStepBlocks) {
+      const Run step = {at, std::min(run.end, at + kStepBlocks)};
+      while (fillers.size() < (step.end - step.begin) * kLogBlockBytes) {
+        fillers += filler;
+      }
+      LOCKSTEP_RETURN_IF_ERROR(file_->Write(
+          at * kLogBlockBytes,
+          std::string_view(fillers).substr(0, (step.end - step.begin) * kLogBlockBytes)));
+    }
+  }
+  return file_->Sync();
+}
+
 void BatchFile::Free(const std::vector<Run>& runs) {
   for (const Run& run : runs) {
     if (!free_.empty() && free_.back().end == run.begin) {

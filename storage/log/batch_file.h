@@ -67,6 +67,9 @@ class BatchFile {
   // Durably adds a batch, and makes all batches before `first` obsolete. REQUIRES: first <= next_number().
   absl::Status Add(std::string_view content, std::uint64_t first);
 
+  // Durably overwrites all obsolete batches. REQUIRES: Add() has succeeded.
+  absl::Status EraseObsolete();
+
   std::uint64_t next_number() const { return next_; }
   std::uint64_t size_bytes() const;
 

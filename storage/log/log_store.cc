@@ -1,5 +1,6 @@
 #include "storage/log/log_store.h"
 
+#include <algorithm>
 #include <deque>
 #include <limits>
 #include <utility>
@@ -76,6 +77,7 @@ class LogStore::Impl {
   void Compact(const raft::LogPosition& base);
   // Adds the batch of what was collected.
   absl::Status AddBatch();
+  absl::Status EraseDropped();
 
   // Keeps the first error: INVARIANT 4.
   absl::Status Remember(absl::Status status);
@@ -318,7 +320,18 @@ absl::Status LogStore::Impl::TrySave(std::span<const raft::Write> writes) {
     last_write_ = write.id;
     Collect(write);
   }
-  return AddBatch();
+  LOCKSTEP_RETURN_IF_ERROR(AddBatch());
+  return std::ranges::any_of(writes, &raft::Write::erases_dropped) ? EraseDropped()
+                                                                   : absl::OkStatus();
+}
+
+// A live batch may also hold dropped entries, so the others first move to a new one.
+absl::Status LogStore::Impl::EraseDropped() {
+  LOCKSTEP_ASSIGN_OR_RETURN(const raft::DurableState state, ReadEntries());
+  Reset(state.base);
+  Append(state.entries);
+  LOCKSTEP_RETURN_IF_ERROR(AddBatch());
+  return entries_->EraseObsolete();
 }
 
 void LogStore::Impl::Collect(const raft::Write& write) {

@@ -5,8 +5,8 @@ e2e_workload = executable('workload', 'workload.cc', include_directories : root_
 python_tests = {
   'api' : ['backpressure', 'client threads', 'etcd metrics', 'etcd wire', 'grpc clients', 'http clients',
     'json clients', 'kv limits', 'large data', 'large reads', 'reads', 'slow clients', 'status page'],
-  'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'scheduled backups',
-    'small disk'],
+  'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'safe backups',
+    'scheduled backups', 'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'copies', 'discovery', 'disk faults', 'failures',
     'full disk', 'idle', 'links', 'members', 'moved cluster', 'repair', 'restarts', 'snapshot', 'soak',
     'stalled member', 'standby', 'standby etcd', 'two clusters', 'value files'],

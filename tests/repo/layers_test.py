@@ -37,7 +37,7 @@ LAYERS = {
             'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'load', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
-               'node/auth', 'node/backup', 'node/standby', 'node/native',
+               'node/auth', 'node/standby', 'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
                'tools/ctl/doctor', 'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl',

@@ -48,10 +48,10 @@ TEST(RecoveryTest, ReusesNoIndexOrRevisionOfTheOldCluster) {
   const kv::ParsedImage image = kv::ParseImage(recovered);
   EXPECT_TRUE(image.sessions.empty());
   EXPECT_EQ(image.summary.applied_index, Index{20 + kNumbersSkipped});
-  EXPECT_EQ(image.summary.revision, Revision{8 + kNumbersSkipped});
+  EXPECT_EQ(image.summary.revision, Revision{8 + kv::kRevisionsSkipped});
   const std::vector<kv::KeyRow> expected = {
-      MakeKeyRow(4, "certain", 4), MakeKeyRow(7 + kNumbersSkipped, "changed", 2),
-      MakeKeyRow(8 + kNumbersSkipped, "made", 8 + kNumbersSkipped)};
+      MakeKeyRow(4, "certain", 4), MakeKeyRow(7 + kv::kRevisionsSkipped, "changed", 2),
+      MakeKeyRow(8 + kv::kRevisionsSkipped, "made", 8 + kv::kRevisionsSkipped)};
   ASSERT_EQ(image.keys.size(), expected.size());
   for (std::size_t i = 0; i < expected.size(); ++i) {
     EXPECT_EQ(image.keys[i].id, expected[i].id);
@@ -64,19 +64,49 @@ TEST(RecoveryTest, ReusesNoIndexOrRevisionOfTheOldCluster) {
   EXPECT_TRUE(kv::Machine::FromImage(recovered, &error).has_value()) << error;
 }
 
+Revision RecoveredAt(Revision last, kv::SkipSource source) {
+  LastState old = OldState();
+  old.image.summary.revision = last;
+  old.skip = source;
+  return BeginningOf(old, kNode, {.incarnation = {77}}).summary.revision;
+}
+
+constexpr Duration kYear2027 = Seconds(1'798'761'600);
+
+TEST(RecoveryTest, ALaterRecoveryOfTheSameDataPassesTheFirst) {
+  const Revision first = RecoveredAt({8}, {kYear2027});
+  const Revision second = RecoveredAt({8}, {kYear2027 + Seconds(2)});
+  EXPECT_EQ(second.value, first.value + 2 * kv::kRevisionsPerSecond);
+  EXPECT_EQ(RecoveredAt(first.Next(), {kYear2027 + Seconds(2)}), second) << "skips do not add up";
+}
+
+TEST(RecoveryTest, AWrongClockReusesNoRevision) {
+  const Revision ahead = RecoveredAt({8}, {kYear2027 + Seconds(365 * 24 * 3600)});
+  const Revision first = RecoveredAt(ahead, {kYear2027});
+  EXPECT_GE(first.value, ahead.value + kv::kRevisionsSkipped);
+  EXPECT_GT(RecoveredAt(ahead, {kYear2027 + Seconds(2)}), first);
+  // Data from before the wrong clock continues below it, but does not let a watcher wait.
+  const Revision lower = RecoveredAt({8}, {kYear2027});
+  EXPECT_TRUE(kv::IsOfAnotherHistory(ahead, lower, lower));
+  EXPECT_FALSE(kv::IsOfAnotherHistory({lower.value + 1000}, lower, lower));
+  for (const Duration absurd : {Duration(), Duration{INT64_MIN}, Duration{INT64_MAX}}) {
+    EXPECT_EQ(RecoveredAt({8}, {absurd, 77}), Revision{8 + kv::kRevisionsSkipped + 77});
+  }
+}
+
 // Each recovery skips revisions, which have only 47 bits.
 TEST(RecoveryTest, RepeatedRecoveriesDoNotOverflowRevisions) {
   LastState old = OldState();
-  for (int i = 0; i < 1000; ++i) {
+  for (int i = 0; i < 2000; ++i) {
     const kv::Image image = BeginningOf(old, kNode, {.incarnation = {77}});
     ASSERT_GT(image.summary.revision, old.image.summary.revision) << "recovery " << i;
     ASSERT_LT(image.summary.revision.value, kv::kRevisionMax);
     ASSERT_GT(image.summary.applied_index, old.last.index);
     if (i == 100) {
-      EXPECT_GT(image.summary.revision.value, 100 * kNumbersSkipped);
+      EXPECT_GT(image.summary.revision.value, 100 * kv::kRevisionsSkipped);
     }
     if (kv::kRevisionMax - image.summary.revision.value < 4) {
-      EXPECT_GT(i, 140);
+      EXPECT_GT(i, 1400);
       return;
     }
     old.last = {image.summary.applied_index, old.last.term};

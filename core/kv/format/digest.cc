@@ -128,6 +128,7 @@ std::uint64_t DigestOf(const HistoryRow& row) {
   Hasher hasher(kHistory);
   hasher.Number(row.compacted.value).Number(row.sweep);
   if (row.erased_carry != 0) hasher.Number(row.erased_carry);  // else as in release 0.2
+  if (row.awaits_skip) hasher.Number(0);
   return hasher.Finish();
 }
 

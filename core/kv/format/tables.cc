@@ -30,7 +30,10 @@ std::optional<HistoryRow> ReadHistory(const Row& row) {
   history.compacted = {in.Number(format::HistoryContent::kCompactedFieldNumber)};
   history.sweep = in.Number(format::HistoryContent::kSweepFieldNumber);
   history.erased_carry = in.Number(format::HistoryContent::kErasedCarryFieldNumber);
-  return in.Done() && row.id == kHistoryRowId ? std::optional(history) : std::nullopt;
+  const std::uint64_t awaits_skip = in.Number(format::HistoryContent::kAwaitsSkipFieldNumber);
+  history.awaits_skip = awaits_skip == 1;
+  return in.Done() && awaits_skip <= 1 && row.id == kHistoryRowId ? std::optional(history)
+                                                                  : std::nullopt;
 }
 
 std::optional<LeaseRow> ReadLease(const Row& row) {
@@ -153,7 +156,8 @@ Row ToRow(const HistoryRow& row) {
   CanonicalWriter(&out.content)
       .Number(format::HistoryContent::kCompactedFieldNumber, row.compacted.value)
       .Number(format::HistoryContent::kSweepFieldNumber, row.sweep)
-      .Number(format::HistoryContent::kErasedCarryFieldNumber, row.erased_carry);
+      .Number(format::HistoryContent::kErasedCarryFieldNumber, row.erased_carry)
+      .Number(format::HistoryContent::kAwaitsSkipFieldNumber, row.awaits_skip ? 1 : 0);
   return out;
 }
 

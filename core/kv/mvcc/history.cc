@@ -91,6 +91,7 @@ History& History::operator=(History&& other) noexcept {
   std::swap(shortcuts_, other.shortcuts_);
   keys_created_ = other.keys_created_;
   keeps_history_ = other.keeps_history_;
+  awaits_skip_ = other.awaits_skip_;
   compacted_ = other.compacted_;
   sweep_ = other.sweep_;
   sweep_at_ = std::exchange(other.sweep_at_, nullptr);
@@ -122,6 +123,7 @@ History::~History() {
 void History::Unload() {
   History empty;
   empty.keeps_history_ = keeps_history_;
+  empty.awaits_skip_ = awaits_skip_;
   empty.compacted_ = compacted_;
   *this = std::move(empty);
 }
@@ -472,6 +474,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     history.keeps_history_ = true;
     history.compacted_ = kept->compacted;
     history.sweep_ = kept->sweep;
+    history.awaits_skip_ = kept->awaits_skip;
     history.erased_carry_ = kept->erased_carry;
     history.last_carry_ = kept->erased_carry;
   }
@@ -550,7 +553,7 @@ std::vector<Row> History::Rows(std::uint64_t after) const {
 }
 
 std::optional<HistoryRow> History::ToHistoryRow() const {
-  return keeps_history_ ? std::optional(HistoryRow{compacted_, sweep_, erased_carry_})
+  return keeps_history_ ? std::optional(HistoryRow{compacted_, sweep_, erased_carry_, awaits_skip_})
                         : std::nullopt;
 }
 

@@ -50,7 +50,7 @@ class History {
   static std::optional<History> FromRows(Revision revision, const std::optional<HistoryRow>& kept,
                                          const NextRow& next, std::string* error);
 
-  // Frees all keys. Only keeps_history() and compacted() remain.
+  // Frees all keys. Only keeps_history(), compacted() and awaits_skip() remain.
   void Unload();
 
   // Starts keeping history at `revision`, the store's current revision.
@@ -138,6 +138,9 @@ class History {
 
   // The oldest readable revision; 0 if nothing was ever compacted.
   Revision compacted() const { return compacted_; }
+  // See HistoryRow::awaits_skip.
+  bool awaits_skip() const { return awaits_skip_; }
+  void EndAwaitedSkip() { awaits_skip_ = false; }
   bool keeps_history() const { return keeps_history_; }
   // REQUIRES: the revision is not above the store's.
   bool CanRead(Revision revision) const { return keeps_history_ && revision >= compacted_; }
@@ -253,6 +256,7 @@ class History {
   absl::btree_set<Shortcut> shortcuts_;  // every kVersionsPerShortcut-th version of each key
 
   bool keeps_history_ = false;
+  bool awaits_skip_ = false;
   Revision compacted_;
   std::uint64_t sweep_ = 0;      // the row ID at which Sweep() resumes; 0 if it is done
   Version* sweep_at_ = nullptr;  // the version at sweep_, if it was looked up

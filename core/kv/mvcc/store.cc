@@ -516,7 +516,9 @@ Task<> Store::DeleteRange(const OperationView& removal, Execution& execution,
 }
 
 CommandResult Store::Execute(const Compact& command) {
-  if (command.advances && command.revision <= kAdvanceRevisionMax) {
+  const Revision limit = history_.awaits_skip() ? Revision{kRevisionMax} : kAdvanceRevisionMax;
+  if (command.advances && command.revision <= limit) {
+    history_.EndAwaitedSkip();
     if (command.revision <= history_.compacted()) return Compacted{revision_};
     revision_ = std::max(revision_, command.revision);
   }

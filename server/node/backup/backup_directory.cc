@@ -64,6 +64,9 @@ absl::Status BackupDirectory::Refresh() {
     return absl::IsNotFound(listed.status()) ? absl::OkStatus() : listed.status();
   }
   for (const BackupFile& backup : *listed) {
+    if (IsAhead(backup)) {
+      continue;
+    }
     if (newest_ && backup.name == newest_->name) {
       return absl::OkStatus();
     }
@@ -109,17 +112,33 @@ absl::Status BackupDirectory::Add(Duration time, const raft::Membership& members
   log_.Write(LogLevel::kInfo, "backup-written",
              {Field("file", (options_.path / written->name).string()),
               Field("revision", written->revision), Field("bytes", written->bytes)});
+  ReportMisdated(*written);
   return DeleteExpired(*written);
+}
+
+bool BackupDirectory::IsAhead(const BackupFile& backup) const {
+  return backup.time > host_.environment.UnixTime() + options_.interval;
+}
+
+void BackupDirectory::ReportMisdated(const BackupFile& written) {
+  const std::vector<BackupFile> backups = List().value_or(std::vector<BackupFile>());
+  if (!backups.empty() && IsAhead(backups.front()) && backups.front().revision < written.revision &&
+      std::exchange(misdated_, backups.front().name) != backups.front().name) {
+    log_.Write(LogLevel::kWarning, "backup-misdated",
+               {Field("file", (options_.path / misdated_).string()),
+                Field("reason",
+                      "it has a later date than the new backup, but older data: a clock is or was "
+                      "wrong")});
+  }
 }
 
 absl::StatusOr<std::vector<BackupFile>> BackupDirectory::List() const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names,
                             host_.files.ListDirectory(options_.path));
-  const Duration latest = host_.environment.UnixTime() + options_.interval;
   std::vector<BackupFile> backups;
   for (const std::string& name : names) {
     std::optional<BackupFile> backup = ParseBackupName(name, options_.origin);
-    if (backup && backup->time <= latest && !unusable_.contains(name)) {
+    if (backup && !unusable_.contains(name)) {
       backups.push_back(*std::move(backup));
     }
   }
@@ -173,9 +192,17 @@ absl::StatusOr<BackupFile> BackupDirectory::WritePartial(Duration time,
 // Deletes only backups older than `verified`, so that two members that finish together both keep the newer file.
 absl::Status BackupDirectory::DeleteExpired(const BackupFile& verified) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<BackupFile> backups, List());
+  // One more than usual must follow a backup that is dated ahead. Otherwise two members with different clocks could
+  // keep deleting each other's latest one.
+  const auto is_overtaken = [&](const BackupFile& backup) {
+    const auto newer = std::ranges::count_if(
+        backups, [&](const BackupFile& other) { return other.revision > backup.revision; });
+    return backup.revision<verified.revision&& static_cast<std::uint64_t>(newer)> options_.keep;
+  };
   std::uint64_t kept = 1;
   for (const BackupFile& backup : backups) {
-    if (backup.name < verified.name && ++kept > options_.keep) {
+    const bool is_older = backup.name < verified.name && backup.revision <= verified.revision;
+    if (is_older ? ++kept > options_.keep : IsAhead(backup) && is_overtaken(backup)) {
       LOCKSTEP_RETURN_IF_ERROR(RemoveIfPresent(host_.files, options_.path / backup.name));
     }
   }

@@ -5,7 +5,8 @@
 //   lockstep-ORIGIN-NODE.part                a partial backup that NODE is writing
 //
 // The directory is the only record of the schedule, so restarts and changes of members do not disturb it. Nothing
-// with another name is read or deleted: a new cluster never rotates out the backups of a lost one.
+// with another name is read or deleted: a new cluster never rotates out the backups of a lost one. Where dates and
+// revisions disagree, a clock was wrong, and retention follows the revisions.
 
 #ifndef LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_DIRECTORY_H_
@@ -77,9 +78,11 @@ class BackupDirectory {
   absl::Status Add(Duration time, const raft::Membership& members, const WriteDatabase& write);
 
  private:
-  // Lists the backups, newest first. Omits those that failed verification, and those that a wrong clock has dated more
-  // than an interval ahead, which would suspend the schedule and displace newer ones.
+  // Lists the backups by their dates, the latest first. Omits those that failed verification.
   absl::StatusOr<std::vector<BackupFile>> List() const;
+  // Whether a wrong clock has dated the backup more than an interval ahead. It must not suspend the schedule.
+  bool IsAhead(const BackupFile& backup) const;
+  void ReportMisdated(const BackupFile& written);
   std::string PartialName(std::uint64_t node) const;
   absl::Status RemoveStalePartials(const raft::Membership& members) const;
   absl::StatusOr<BackupFile> WritePartial(Duration time, const WriteDatabase& write) const;
@@ -90,6 +93,7 @@ class BackupDirectory {
   EventLog& log_;
   std::optional<BackupFile> newest_;
   std::set<std::string> unusable_;  // names of files that failed verification
+  std::string misdated_;            // the name that was last reported
 };
 
 }  // namespace lockstep::server

@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/backup/freshness.h"
 #include "server/node/backup/node_snapshot.h"
 #include "server/node/runtime/diagnostics.h"
 #include "storage/status.h"
@@ -125,6 +126,7 @@ absl::Status BackupScheduler::BackUpIfDue() {
   if (!members) {
     return absl::OkStatus();
   }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNoNewerCluster(node_, [this] { return stopping_.load(); }));
   const auto write = [&](const ExportSink& sink) {
     absl::StatusOr<NodeSnapshot> snapshot = NodeSnapshot::Open(node_, [this] {
       LOCKSTEP_RETURN_IF_ERROR(CheckCanceled());

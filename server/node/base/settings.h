@@ -47,6 +47,8 @@ struct EtcdModeSettings {
   std::vector<Peer> initial_cluster;     // includes this node
   bool joins = false;                    // --initial-cluster-state is "existing"
   bool forces_new_cluster = false;
+  bool uses_member_directory =
+      false;  // the node's files move into member/, and data_dir follows them
   // --discovery-srv and --discovery-srv-name. With a domain, initial_cluster is empty until a start needs it.
   std::string srv_domain;
   std::string srv_name;

@@ -6,14 +6,12 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"
-#include "server/node/datadir/member_directory.h"
+#include "server/node/datadir/member_link.h"
 #include "server/node/datadir/sealed_text.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
-
-constexpr std::string_view kCleanStopName = "clean-stop";
 
 std::optional<raft::LogPosition> ParseCleanStop(std::string_view sealed, Incarnation incarnation,
                                                 const raft::DurableState& log) {

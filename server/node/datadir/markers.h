@@ -22,7 +22,9 @@ namespace lockstep::server {
 // beyond the last checkpoint. With the file, the next process can serve that state without a leader. Without it, the
 // node starts as after a crash.
 
-// Writes the record, and stamps member/ (member_directory.h). REQUIRES: `replica` gets no more input.
+inline constexpr char kCleanStopName[] = "clean-stop";
+
+// Writes the record, and stamps member/ (member_link.h). REQUIRES: `replica` gets no more input.
 absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
                              const Replica& replica);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -132,8 +133,9 @@ absl::Status ImportFromEtcd(const Host& host, const RestoreOptions& plan, EventL
 // ---- The table
 
 constexpr char kOnOtherVolume[] =
-    "it is, or its snap/ is, a symbolic link or a mount point, but Lockstep stores its data beside "
-    "member/, not in it: make the volume the data directory itself";
+    "it is, or its snap/ is, a symbolic link or a mount point, but Lockstep creates its files "
+    "beside "
+    "member/, and cannot move them to another volume: make the volume the data directory itself";
 
 absl::Status PathError(const fs::path& path, const std::string& cause) {
   return absl::FailedPreconditionError(absl::StrCat(path.string(), ": ", cause));
@@ -175,7 +177,8 @@ absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& 
   }
   const fs::path file = member / kPlaceholderFile;
   LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
-  std::vector<fs::path> own = {file.string() + ".new"};  // left by a crash in ReplaceFile()
+  std::vector<fs::path> own = {file.string() + ".new",  // left by a crash in ReplaceFile()
+                               member.parent_path() / kInsideMember};
   if (placeholder.id != 0) {
     own.push_back(file);
   }
@@ -184,16 +187,94 @@ absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& 
   return contents;
 }
 
-// log.db is moved out first and back last, so that no release starts on an incomplete set of files.
+// log.db is moved first, so that no release starts on an incomplete set of files.
 absl::StatusOr<std::vector<std::string>> NodeFileNames(FileSystem& files,
                                                        const fs::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, DatabaseFileNames(files, directory));
   names.insert(names.end(), {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName,
-                             kMemberFileName, kMemberStampName, kJoinRecordName});
+                             kMemberFileName, kJoinRecordName, kSuspectName, kCleanStopName});
+  // The join record may name a directory with the files from before a repair.
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> all, files.ListDirectory(directory));
+  std::ranges::copy_if(all, std::back_inserter(names), [](const std::string& name) {
+    return name.starts_with(kCorruptDirectoryPrefix);
+  });
   return names;
 }
 
-// REQUIRES: the data directory is locked while this lives.
+// Other errors do not count: corrupt files are a reason to restore.
+absl::Status CheckNotRunning(FileSystem& files, const fs::path& directory) {
+  if (!MayExist(files, directory / "log.db")) {
+    return absl::OkStatus();
+  }
+  const absl::Status lock =
+      storage::LockDatabase((directory / "log.db").string(), files.vfs()).status();
+  return absl::IsUnavailable(lock) ? lock : absl::OkStatus();
+}
+
+// After a power cut, a file may have both names, and a rename then does nothing.
+absl::Status MoveNodeFiles(FileSystem& files, const std::vector<std::string>& names,
+                           const fs::path& from, const fs::path& to) {
+  for (const std::string& name : names) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, from / name));
+    if (exists) {
+      LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, from / name, to / name));
+      LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, from / name));
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Installers check for wal/ to learn whether a member has data.
+absl::Status MakeEtcdDirectories(FileSystem& files, const fs::path& root) {
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, root / kEtcdDatabasePath));
+  return MakeDirectories(files, root / kEtcdMemberDirectory / "wal");
+}
+
+// REQUIRES: `root` is locked, and has kMovingInsideMember.
+absl::Status MoveRestIntoMember(FileSystem& files, const fs::path& root) {
+  const fs::path placeholder = root / kEtcdMemberDirectory / kPlaceholderFile;
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, NodeFileNames(files, root));
+  LOCKSTEP_RETURN_IF_ERROR(MoveNodeFiles(files, names, root, root / kMovingInsideMember));
+  for (const fs::path& path :
+       {root / kMemberLinkName, root / kMemberStampName, placeholder,
+        fs::path(placeholder.string() + ".new"), root / kMovingInsideMember / kMemberLinkName}) {
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, path));
+  }
+  return MoveFile(files, root / kMovingInsideMember, root / kInsideMember);
+}
+
+absl::StatusOr<bool> IsMemberOnOtherVolume(FileSystem& files, const fs::path& member) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_member, IsLinkOrMountPoint(files, member));
+  return is_member ? true : IsLinkOrMountPoint(files, member / "snap");
+}
+
+// The rows of the table for files inside member/. REQUIRES: `root` is locked.
+absl::Status CheckInsideMember(FileSystem& files, const fs::path& root) {
+  const fs::path member = root / kEtcdMemberDirectory;
+  LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(files, member));
+  if (contents.has_etcd_files) {
+    return PathError(
+        member,
+        "it has files of etcd beside Lockstep's. To restore, replace all of it with "
+        "the output of 'etcdutl snapshot restore'. Otherwise move snap/ and wal/ out of it");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreInterrupted(files, root));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, DatabaseFileNames(files, root));
+  for (const std::string& name : names) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, root / name));
+    if (exists && !is_interrupted) {
+      return PathError(root, absl::StrCat("holds a node's files, such as ", name,
+                                          ", and so does member/: move one of the two sets away"));
+    }
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files, root / kInsideMember));
+  // An earlier member/ was put back, after a start without it that had no data yet.
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, root / kJoinRecordName));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, root / kMemberFileName));
+  return DiscardUnfinishedRestore(files, root);
+}
+
+// The other rows. REQUIRES: the data directory is locked while this lives.
 class MemberDirectory {
  public:
   MemberDirectory(const Host& host, const Settings& settings, EventLog* log)
@@ -212,8 +293,15 @@ class MemberDirectory {
       return absl::OkStatus();
     }
     LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(files_, member_));
+    if (contents.placeholder != 0 && MayExist(files_, AsideOf(contents.placeholder) / "log.db") &&
+        contents.placeholder != link.id) {
+      return Refuse(absl::StrCat("it belongs to the data in ",
+                                 AsideOf(contents.placeholder).string(),
+                                 ", which can be used as a data-dir"));
+    }
     // INVARIANT 4.
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_on_other_volume, IsOnOtherVolume());
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_on_other_volume,
+                              IsMemberOnOtherVolume(files_, member_));
     if (settings_.etcd && is_on_other_volume) {
       const bool keeps_data = has_unlinked_data || (link.id != 0 && IsUnchanged(link, contents));
       if (!keeps_data) {
@@ -223,16 +311,11 @@ class MemberDirectory {
                  {Field("reason", kOnOtherVolume)});
     }
     if (has_unlinked_data) {
-      if (MayExist(files_, AsideOf(contents.placeholder) / "log.db")) {
-        return Refuse(absl::StrCat("it belongs to the data in ",
-                                   AsideOf(contents.placeholder).string(),
-                                   ", which can be used as a data-dir"));
-      }
       return contents.has_etcd_files ? KeepUnlinkedData(contents, is_on_other_volume)
                                      : absl::OkStatus();
     }
     if (IsUnchanged(link, contents)) {
-      return CheckStamp(files_, member_, root_);
+      return absl::OkStatus();
     }
     if (!settings_.etcd) {
       return Refuse("it was restored, replaced or deleted, which only 'lockstepd etcd' acts on");
@@ -240,7 +323,12 @@ class MemberDirectory {
     if (contents.has_etcd_files) {
       return Import(link);
     }
-    return contents.placeholder != 0 ? SwapBack(link, contents.placeholder) : SetAside(link);
+    if (contents.placeholder != 0) {
+      return Refuse(
+          "it is a placeholder of release 0.5 or earlier, which holds no data and is no backup. "
+          "Restore a snapshot, or delete member/ to start empty");
+    }
+    return SetAside(link);
   }
 
  private:
@@ -248,11 +336,6 @@ class MemberDirectory {
 
   static bool IsUnchanged(MemberLink link, const MemberContents& contents) {
     return !contents.has_etcd_files && contents.placeholder == link.id && !link.moving;
-  }
-
-  absl::StatusOr<bool> IsOnOtherVolume() const {
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_member, IsLinkOrMountPoint(files_, member_));
-    return is_member ? true : IsLinkOrMountPoint(files_, member_ / "snap");
   }
 
   // A node that is still waiting to join has promised nothing.
@@ -279,13 +362,6 @@ class MemberDirectory {
                       MayExist(files_, link_) ? absl::StrCat(" and delete ", link_.string()) : "");
     }
     return PathError(member_, text);
-  }
-
-  // Other errors do not count: corrupt files are a reason to restore.
-  absl::Status CheckNotRunning(const fs::path& data_dir) const {
-    const absl::Status lock =
-        storage::LockDatabase((data_dir / "log.db").string(), files_.vfs()).status();
-    return absl::IsUnavailable(lock) ? lock : absl::OkStatus();
   }
 
   // INVARIANT 2.
@@ -315,7 +391,7 @@ class MemberDirectory {
     if (absl::IsUnavailable(etcd)) {
       return etcd;
     }
-    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
+    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(files_, root_));
     return is_on_other_volume ? absl::OkStatus() : RetireMember(/*is_imported=*/false);
   }
 
@@ -353,7 +429,7 @@ class MemberDirectory {
       return absl::OkStatus();
     }
     const fs::path aside = AsideOf(link.id);
-    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
+    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(files_, root_));
     // Only if older files were copied back into the data directory.
     if (!link.moving && MayExist(files_, aside / "log.db")) {
       return PathError(aside, "holds other data of this node: move it elsewhere");
@@ -361,38 +437,12 @@ class MemberDirectory {
     LOCKSTEP_RETURN_IF_ERROR(WriteLink(files_, link_, {.id = link.id, .moving = true}));
     LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files_, aside));
     LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, NodeFileNames(files_, root_));
-    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, names, root_, aside));
+    LOCKSTEP_RETURN_IF_ERROR(MoveNodeFiles(files_, names, root_, aside));
     LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files_, root_));
     log_.Write(
         LogLevel::kWarning, "data-set-aside",
         {Field("reason", "member/ was deleted or replaced"), Field("moved_to", aside.string())});
     return RemoveAll(files_, link_);
-  }
-
-  // The operator has undone a restore, by putting the previous member/ back.
-  absl::Status SwapBack(MemberLink link, std::uint64_t id) {
-    const fs::path aside = AsideOf(id);
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_set_aside, Exists(files_, aside / kJoinRecordName));
-    if (id != link.id && !is_set_aside) {
-      return Refuse(
-          "it is a placeholder whose data is not in this directory: a copy of member/ alone is no "
-          "backup. Restore a snapshot, or delete member/ to start empty");
-    }
-    // After an interrupted move, the stamp may be in either directory.
-    LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files_, member_, root_));
-    LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files_, member_, aside));
-    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(aside));
-    LOCKSTEP_RETURN_IF_ERROR(SetAside(link));
-    // The attempt that is being undone may have ended before it had data.
-    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files_, root_ / kJoinRecordName));
-    LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files_, root_));
-    LOCKSTEP_RETURN_IF_ERROR(WriteLink(files_, link_, {.id = id, .moving = true}));
-    LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, NodeFileNames(files_, aside));
-    std::reverse(names.begin(), names.end());
-    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, names, aside, root_));
-    files_.Remove(aside).IgnoreError();  // stays if it holds anything else
-    log_.Write(LogLevel::kWarning, "data-put-back", {Field("from", aside.string())});
-    return WriteLink(files_, link_, {.id = id});
   }
 
   const Host host_;
@@ -404,55 +454,98 @@ class MemberDirectory {
   const fs::path link_;
 };
 
-constexpr char kNotLocked[] = "not accessible, or locked by another process";
+// The decisions rest on directory entries that the operator or a killed process may not have synced.
+absl::StatusOr<std::unique_ptr<DirectoryLock>> LockDataDirectory(FileSystem& files,
+                                                                 const fs::path& root) {
+  std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(root);
+  if (lock == nullptr) {
+    return PathError(root, "not accessible, or locked by another process");
+  }
+  LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(root));
+  if (IsDirectory(files, root / kEtcdMemberDirectory)) {
+    LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(root / kEtcdMemberDirectory));
+  }
+  return lock;
+}
 
 }  // namespace
 
+fs::path NodeDirectoryOf(FileSystem& files, const fs::path& data_dir) {
+  return IsDirectory(files, data_dir / kInsideMember) ? data_dir / kInsideMember : data_dir;
+}
+
+absl::Status FinishMoveIntoMember(FileSystem& files, const fs::path& data_dir) {
+  if (!IsDirectory(files, data_dir / kMovingInsideMember)) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto lock, LockDataDirectory(files, data_dir));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(files, data_dir));
+  return MoveRestIntoMember(files, data_dir);
+}
+
 absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, EventLog* log) {
   FileSystem& files = host.files;
-  const fs::path root = settings.data_dir;
+  const std::optional<fs::path> around = DataDirectoryAround(settings.data_dir);
+  const fs::path root = around.value_or(settings.data_dir);
   if (!MayExist(files, root / kEtcdMemberDirectory) && !MayExist(files, root / kMemberLinkName)) {
     return absl::OkStatus();
   }
-  const std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(root);
-  if (lock == nullptr) {
-    return PathError(root, kNotLocked);
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto lock, LockDataDirectory(files, root));
+  if (around) {
+    return CheckInsideMember(files, root);
   }
-  // The decision rests on directory entries that the operator or a killed process may not have synced.
-  LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(root));
+  // An I/O error may have hidden them from the earlier steps.
+  for (const char* inside : {kInsideMember, kMovingInsideMember}) {
+    if (MayExist(files, root / inside)) {
+      return PathError(root / inside, "cannot be read as a directory");
+    }
+  }
   return MemberDirectory(host, settings, log).Follow();
 }
 
-absl::Status LinkMemberDirectory(const Host& host, const fs::path& data_dir) {
-  FileSystem& files = host.files;
-  const std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(data_dir);
-  if (lock == nullptr) {
-    return PathError(data_dir, kNotLocked);
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_linked, Exists(files, data_dir / kMemberLinkName));
-  if (is_linked) {
+absl::Status MoveIntoMember(FileSystem& files, Settings* settings, EventLog* log) {
+  const fs::path root = settings->data_dir;
+  if (DataDirectoryAround(root)) {
     return absl::OkStatus();
   }
-  const fs::path member = data_dir / kEtcdMemberDirectory;
-  LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(files, member));
-  if (contents.has_etcd_files) {
-    return absl::OkStatus();  // on another volume, where it is left alone
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto lock, LockDataDirectory(files, root));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_on_other_volume,
+                            IsMemberOnOtherVolume(files, root / kEtcdMemberDirectory));
+  if (is_on_other_volume) {
+    return absl::OkStatus();  // INVARIANT 4
   }
-  const MemberLink link{.id = GenerateIncarnation(host.environment).value};
-  const fs::path file = member / kPlaceholderFile;
-  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, file.parent_path()));
-  // Installers check for wal/ to learn whether a member has data.
-  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, member / "wal"));
-  LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
-  return WriteLink(files, data_dir / kMemberLinkName, link);
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(files, root));
+  absl::Status made = MakeEtcdDirectories(files, root);
+  if (made.ok()) {
+    made = MakeDirectories(files, root / kMovingInsideMember);
+  }
+  if (absl::IsResourceExhausted(made) && !MayExist(files, root / kMovingInsideMember)) {
+    log->Write(LogLevel::kWarning, "member-directory-not-used",
+               {Field("reason", std::string(made.message()))});
+    return absl::OkStatus();
+  }
+  LOCKSTEP_RETURN_IF_ERROR(made);
+  LOCKSTEP_RETURN_IF_ERROR(MoveRestIntoMember(files, root));
+  settings->data_dir = (root / kInsideMember).string();
+  return absl::OkStatus();
 }
 
-absl::Status StampMemberAtStart(const Host& host, const fs::path& data_dir) {
-  return AdvanceStamp(host.files, data_dir, &host.environment);
-}
-
-absl::Status StampMemberAtStop(FileSystem& files, const fs::path& data_dir) {
-  return AdvanceStamp(files, data_dir, /*starting=*/nullptr);
+absl::Status MoveOutOfMember(FileSystem& files, const fs::path& data_dir) {
+  const fs::path inside = data_dir / kInsideMember;
+  const fs::path moving = data_dir / kMovingInsideMember;
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_inside, Exists(files, inside));
+  if (!is_inside) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto lock, LockDataDirectory(files, data_dir));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(files, inside));
+  LOCKSTEP_RETURN_IF_ERROR(CheckInsideMember(files, data_dir));
+  LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, inside, moving));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, moving / kMemberLinkName));
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, files.ListDirectory(moving));
+  std::ranges::stable_partition(names, [](const std::string& name) { return name != "log.db"; });
+  LOCKSTEP_RETURN_IF_ERROR(MoveNodeFiles(files, names, moving, data_dir));
+  return RemoveAll(files, moving);
 }
 
 }  // namespace lockstep::server

@@ -1,33 +1,32 @@
-// Makes a node's data follow the directory member/, which etcd's operators delete or replace to reset or restore
-// a member.
+// Keeps the files of a node with etcd's flags inside the directory member/, which etcd's operators copy to back a member
+// up, and delete or replace to reset or restore it.
 //
-// The node's files lie beside member/, where every release finds them. member/ is a *placeholder* with a random
-// ID, and the *link*, a file beside it, has the same ID. In a placeholder, snap/db is a directory: it cannot be
-// copied as a database, and etcd cannot start on it.
+// The files are in member/lockstep/. Beside that, snap/db is a directory, on which etcd cannot start. Files are created
+// in the data directory itself, by a join, a restore or an earlier release, and are moved before the node opens them.
 //
-//   member/ is           linked data                    data without a link             no data
-//   missing              set aside; start empty         kept                            start empty
-//   its placeholder      kept
-//   an outdated copy     refused                        kept                            refused
-//   another placeholder  swapped for that one's data    kept                            that one's data returns
-//   a complete restore   set aside; import              see (*)                         import
-//   anything else        refused                        see (*)                         refused
+//   the files are        member/ is                     a start
+//   inside member/       as the node left it            uses them
+//                        a copy that may be outdated    is refused (member_link.h)
+//                        mixed with files of etcd       is refused
+//   nowhere              missing or empty               starts empty
+//                        a complete restore             imports it
+//   beside it, linked    its placeholder                moves them
+//                        missing, empty or a restore    sets them aside in replaced-ID/, and continues as without them
+//   beside it, unlinked  without files of etcd          moves them
+//                        with some                      see (*)
+//   Anything else is refused. The link and the placeholder are those of releases 0.3 to 0.5.
 //
 // (*) If a file in member/ was modified after the node's file `join` (or else `members`), the start is refused.
 //     Otherwise the data is kept, and member/ is renamed to stale-member-ID/.
 //
 // INVARIANTS
-//   (1) A node's files are never deleted. They are set aside in replaced-ID/.
+//   (1) A start never deletes a node's files.
 //   (2) Only linked data is set aside: a link proves that member/ was changed after the node last started. Release
 //       0.2 ignores member/, so a start of it voids the link. So do lockstepctl's `recover` and `snapshot restore`.
-//   (3) While files move in either direction the link says so. After a crash, all of them go to replaced-ID/ and
-//       the table applies again. Every other step leaves a state of the table.
-//   (4) If member/ is on another volume, its operator expects the data there. Existing data is kept, with a warning;
-//       everything else is refused.
-//   (5) A copy of a placeholder cannot roll the data back, so it is refused if the node may have run since it was
-//       taken. Each start and clean stop writes the next *generation* to the placeholder, and then to the *stamp*, a
-//       file that stays with the data. A killed node leaves the generation that it ran with, so the stamp of a running
-//       node also has the birth times of both files. Both change if the whole data directory is copied.
+//   (3) While files move in either direction, member/lockstep/ is called member/lockstep.new/, and every start first
+//       moves the rest into it. Earlier releases refuse to start on a member/ with either.
+//   (4) Files do not move to another volume. If member/ is on one, data beside it is kept, with a warning, and a node
+//       without data is refused.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_
@@ -42,17 +41,22 @@
 
 namespace lockstep::server {
 
-// Applies the table, before the node's files are opened. Only a node in etcd mode (`lockstepd etcd`) follows etcd's
-// procedures; any other fails where the table would change which data it has.
+// Returns the directory that has the node's files: member/lockstep/ in `data_dir` if that exists, or else `data_dir`.
+std::filesystem::path NodeDirectoryOf(FileSystem& files, const std::filesystem::path& data_dir);
+
+// Completes a move that was interrupted, if there is one.
+absl::Status FinishMoveIntoMember(FileSystem& files, const std::filesystem::path& data_dir);
+
+// Applies the table, except for the move. Only a node in etcd mode (`lockstepd etcd`) follows etcd's procedures; any
+// other fails where the table would change which data it has. REQUIRES: settings.data_dir is a result of
+// NodeDirectoryOf(), after FinishMoveIntoMember().
 absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, EventLog* log);
 
-// Creates the placeholder and the link, unless there is a link. REQUIRES: the node's files exist.
-absl::Status LinkMemberDirectory(const Host& host, const std::filesystem::path& data_dir);
-
-// These outdate all copies of member/, and do nothing without a link. A failure leaves a valid state.
-// REQUIRES: this process has the node's files open.
-absl::Status StampMemberAtStart(const Host& host, const std::filesystem::path& data_dir);
-absl::Status StampMemberAtStop(FileSystem& files, const std::filesystem::path& data_dir);
+// Moves the node's files unless they are inside member/, and updates settings->data_dir. On a full disk they may stay.
+// REQUIRES: FollowMemberDirectory() has succeeded, and the files are closed.
+absl::Status MoveIntoMember(FileSystem& files, Settings* settings, EventLog* log);
+// Moves them back, for an earlier release.
+absl::Status MoveOutOfMember(FileSystem& files, const std::filesystem::path& data_dir);
 
 }  // namespace lockstep::server
 

@@ -14,7 +14,7 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
-#include "server/node/datadir/member_directory.h"
+#include "server/node/datadir/member_link.h"
 #include "server/node/datadir/wal_directory.h"
 #include "storage/state/value_file.h"
 #include "storage/status.h"
@@ -132,6 +132,7 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
                {Field("error", std::string(stamped.message()))});
   }
   StoredState stored = store->TakeStored();
+  stored.unix_time = host.environment.UnixTime();
   if (const absl::Status consumed =
           ConsumeCleanStop(host.files, directory, store->incarnation(), &stored);
       !consumed.ok()) {

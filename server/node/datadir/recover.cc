@@ -235,6 +235,7 @@ absl::StatusOr<storage::LastState> ReadOld(FileSystem& files, storage::NodeFiles
       storage::ReadLastState(databases, options.data_dir.string(), options.state_machine);
   LOCKSTEP_RETURN_IF_ERROR(Unsalvageable(old.status()));
   LOCKSTEP_RETURN_IF_ERROR(CheckCaughtUp(files, options.data_dir, node, old->members));
+  old->skip = options.skip.value_or(kv::SkipSource());
   const storage::Losses& losses = old->losses;
   if (losses.empty() || options.salvage) {
     return old;
@@ -325,8 +326,11 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeFiles databases,
       LockAndMoveLogBack(files, directory, {}, [&] { return LockOld(files, options, identity); }));
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::LastState old,
                             ReadOld(files, &databases, identity.node, options));
+  if (!options.skip) {
+    old.skip = SkipSourceOf(host.environment);
+  }
   // Remove the leftovers of an interrupted run first: their space may be needed.
   const fs::path staging = directory / kRecoveryStaging;
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, staging));

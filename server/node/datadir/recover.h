@@ -11,9 +11,11 @@
 
 #include <filesystem>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "core/kv/machine/revision_skip.h"
 #include "core/kv/types.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
@@ -40,6 +42,8 @@ struct RecoverOptions {
   std::function<void(const std::string& step)> progress = nullptr;
   const StateMachineType* state_machine = nullptr;  // a user's, to apply its log entries
   bool salvage = false;  // continue even if keys are lost to corrupt values
+  // Decides the new cluster's revision. Default for Recover(): the host's. Set it to make a plan exact.
+  std::optional<kv::SkipSource> skip = {};
 };
 
 // Describes the old data and the result that a recovery would have.
@@ -62,6 +66,10 @@ struct RecoverPlan {
 // FailedPrecondition if the files belong to another cluster or node, and DataLoss if they are corrupt, except in values
 // that are not needed or that `salvage` may drop.
 absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options);
+
+inline kv::SkipSource SkipSourceOf(net::Environment& environment) {
+  return {.unix_time = environment.UnixTime(), .random = environment.RandomNumber()};
+}
 
 // Performs the recovery. Returns the directory with the copy of the old files.
 absl::StatusOr<std::filesystem::path> Recover(const Host& host, const RecoverOptions& options);

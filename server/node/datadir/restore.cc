@@ -15,6 +15,7 @@
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/recovered_state.h"
+#include "core/kv/machine/revision_skip.h"
 #include "core/request_limits.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/lease.pb.h"
@@ -210,9 +211,9 @@ class RowWriter {
 };
 
 absl::Status CheckOptions(const RestoreOptions& options) {
-  if (options.bump_revision > 0 && !options.mark_compacted) {
+  if (options.bump_revision > 0 && options.keeps_history) {
     return absl::InvalidArgumentError(
-        "--bump-revision requires --mark-compacted, or watchers would not notice the restore");
+        "--bump-revision excludes --keep-history, or watchers would not notice the restore");
   }
   if (const std::string problem = raft::Validate(options.members); !problem.empty()) {
     return absl::InvalidArgumentError(absl::StrCat("invalid member list: ", problem));
@@ -231,6 +232,14 @@ Index InitialIndex(const DatabaseInfo& info, ClusterId cluster) {
   return {info.index + storage::kNumbersSkipped + cluster.value % kSpread};
 }
 
+// The cluster ID may be the old cluster's, and clients such as Patroni avoid a member whose term is below one that they
+// have seen. Members need not agree on this term.
+Term InitialTerm(Duration unix_time) {
+  return {kFirstTerm.value +
+          static_cast<std::uint64_t>(kv::SkipClockAt(unix_time).value_or(Duration()).ns /
+                                     Seconds(1).ns)};
+}
+
 absl::StatusOr<kv::Summary> SummaryOf(const DatabaseInfo& info, const RestoreOptions& options) {
   if (options.bump_revision > kv::kRevisionMax - info.last.value) {
     return absl::InvalidArgumentError(absl::StrCat("cannot bump the revision by ",
@@ -240,19 +249,21 @@ absl::StatusOr<kv::Summary> SummaryOf(const DatabaseInfo& info, const RestoreOpt
   return kv::Summary{.applied_index = InitialIndex(info, options.identity.cluster),
                      .applied_term = kFirstTerm,
                      .time = {},
-                     .revision = options.bump_revision == 0
+                     .revision = options.keeps_history
                                      ? info.revision
                                      : Revision{info.last.value + options.bump_revision},
                      .digest = 0};
 }
 
 kv::HistoryRow HistoryOf(const DatabaseInfo& info, const kv::Summary& summary,
-                         bool mark_compacted) {
+                         const RestoreOptions& options) {
   // The compaction sweep starts at the lowest possible row ID.
-  if (mark_compacted && summary.revision > Revision{1}) {
-    return {.compacted = summary.revision, .sweep = 1};
+  if (!options.keeps_history && summary.revision > Revision{1}) {
+    return {.compacted = summary.revision, .sweep = 1, .awaits_skip = options.awaits_skip()};
   }
-  return {.compacted = info.compacted, .sweep = info.is_swept ? 0U : 1U};
+  return {.compacted = info.compacted,
+          .sweep = info.is_swept ? 0U : 1U,
+          .awaits_skip = options.awaits_skip()};
 }
 
 // Calls `visit` with each row of the restored state, in order.
@@ -271,7 +282,7 @@ absl::Status WalkRows(const EtcdDatabase& file, const DatabaseInfo& info,
         }
         return visit(row);
       }));
-  LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(info, summary, options.mark_compacted)));
+  LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(info, summary, options)));
   Index number;
   for (const auto& [lease, time_to_live] : info.leases) {
     number = number.Next();
@@ -305,8 +316,9 @@ absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const
   membership.origin = {raft::ToIdBase(*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)))};
   // Use the lowest cluster version that supports all of these rows. A leader upgrades it later.
   membership.rules =
-      std::max(info.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,
-               info.auth == kv::AuthRows() ? 0 : raft::kRulesWithAuth);
+      std::max({info.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,
+                info.auth == kv::AuthRows() ? 0 : raft::kRulesWithAuth,
+                options.awaits_skip() ? kv::kRulesWithAwaitedSkip : 0});
   return membership;
 }
 
@@ -327,11 +339,12 @@ absl::Status WriteFiles(const Host& host, const EtcdDatabase& file, const Databa
   LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
   const MemberFile members{options.identity.cluster, options.identity.node, membership};
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(host.files, directory / kMemberFileName, ToText(members)));
-  const raft::Write write{.id = {1},
-                          .hard_state = raft::HardState{kFirstTerm, {}},
-                          .reset_to = raft::LogPosition{summary.applied_index, kFirstTerm},
-                          .entries = {},
-                          .compact_to = std::nullopt};
+  const raft::Write write{
+      .id = {1},
+      .hard_state = raft::HardState{InitialTerm(host.environment.UnixTime()), {}},
+      .reset_to = raft::LogPosition{summary.applied_index, kFirstTerm},
+      .entries = {},
+      .compact_to = std::nullopt};
   return store.log().Save({&write, 1});
 }
 
@@ -428,8 +441,9 @@ absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
 }
 
 absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
-  std::vector<const char*> names = {kLog, kBootstrapFileName, kJoinRecordName, kRecoveryMarkerName,
-                                    kDivergedName};
+  std::vector<const char*> names = {
+      kLog,          kBootstrapFileName, kJoinRecordName,    kRecoveryMarkerName,
+      kDivergedName, kInsideMember,      kMovingInsideMember};
   LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreInterrupted(files, directory));
   if (!is_interrupted) {
     names.insert(names.end(), {kState, kMemberFileName});

@@ -1,7 +1,10 @@
 // Creates a node's files from an etcd database: a snapshot, or the member/snap/db of `etcdutl snapshot restore`.
 //
-// Keys keep their revisions, versions, leases and history. Lease TTLs are reset. To restore a cluster, run this on each
-// member with the same file and options, except for `identity.node`. All members then start from the same state and
+// Keys keep their revisions, versions and leases. Lease TTLs are reset. The history is compacted, and the first leader
+// skips revisions before any client is served (core/kv/machine/revision_skip.h).
+//
+// To restore a cluster, run this on each member
+// with the same file and options, except for `identity.node`. All members then start from the same state and
 // elect a leader. The cluster's unique ID (its origin) is a hash of that state, so members that were restored from
 // different data reject each other.
 
@@ -36,10 +39,13 @@ struct RestoreOptions {
   // The revision to restore the keys at; 0 means the latest. Users and leases have no history and are restored as in
   // the file, but a missing lease that had keys at that revision is granted again for kRegrantedLeaseTtl.
   Revision revision;
-  // Added to the file's last revision, so that revisions that clients have seen since the snapshot are not reused.
+  // Unless 0, exactly so many revisions after the file's last one are skipped, and the first leader skips none.
   std::uint64_t bump_revision = 0;
-  // Compacts history at the initial revision, so that earlier watchers get an error. Required by `bump_revision`.
-  bool mark_compacted = false;
+  // Neither compacts nor skips, so revisions that clients have seen since the snapshot are reused.
+  bool keeps_history = false;
+
+  bool awaits_skip() const { return !keeps_history && bump_revision == 0; }
+
   // Gives new files the owner and group of their parent directory. Meant for a restore by root.
   bool inherits_owner = false;
   bool caller_holds_lock = false;  // of `data_dir`
@@ -48,7 +54,7 @@ struct RestoreOptions {
 };
 
 struct Restored {
-  Revision revision;   // the new cluster's initial revision
+  Revision revision;   // of the files, before a leader skips any
   Revision compacted;  // the oldest readable revision; 0: nothing is compacted
   std::uint64_t keys = 0;
   std::uint64_t leases = 0;

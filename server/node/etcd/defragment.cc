@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/kv/machine/machine.h"
+#include "core/raft/node.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
 
@@ -61,8 +62,26 @@ class DefragmentCall : public std::enable_shared_from_this<DefragmentCall> {
       return;
     }
     dispatcher_.Defragment(
-        {[self = shared_from_this()](storage::DefragmentResult result) { self->Finish(result); },
+        {[self = shared_from_this()](storage::DefragmentResult result) { self->AwaitLog(result); },
          call_->cancellation});
+  }
+
+  // The log is erased meanwhile, by another thread.
+  void AwaitLog(storage::DefragmentResult result) {
+    if (result == storage::DefragmentResult::kInProgress) {
+      Finish(result);
+      return;
+    }
+    dispatcher_.Inspect(
+        [self = shared_from_this(), result](const Replica* replica) {
+          const bool is_done = replica != nullptr && !replica->node().is_erasing_log();
+          if (!is_done && replica != nullptr && !self->call_->cancellation.is_canceled()) {
+            return true;
+          }
+          self->Finish(is_done ? result : storage::DefragmentResult::kInProgress);
+          return false;
+        },
+        Milliseconds(5));
   }
 
   void Finish(storage::DefragmentResult result) {

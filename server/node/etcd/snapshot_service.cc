@@ -9,7 +9,10 @@
 #include <variant>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "net/transport.h"
+#include "server/node/backup/freshness.h"
 #include "server/node/backup/node_snapshot.h"
 #include "server/node/base/version.h"
 #include "server/node/etcd/call.h"
@@ -24,9 +27,9 @@ constexpr std::size_t kConcurrentSnapshotsMax = 2;
 
 constexpr std::size_t kMessagesPerChunk = 8;
 
-// The snapshot has all writes committed before the call if a quorum confirms a read within this time.
+// For one attempt to have a quorum confirm a read.
 constexpr Duration kConfirmTimeout = Seconds(1);
-// How many election timeouts a restarted member gets to find a leader and replay its log.
+// How many election timeouts a member gets to find a leader and replay its log.
 constexpr int kReplayTimeouts = 5;
 // The call fails if its stream does not become writable for this long.
 constexpr Duration kSendTimeout = Seconds(60);
@@ -37,11 +40,13 @@ constexpr Duration kPollInterval = Milliseconds(50);
 // Makes and sends one snapshot, in a task of its own.
 class SnapshotService::SnapshotTask {
  public:
-  SnapshotTask(SnapshotService* service, std::uint64_t stream, kv::Credentials credentials)
+  SnapshotTask(SnapshotService* service, std::uint64_t stream, kv::Credentials credentials,
+               bool allows_stale)
       : service_(*service),
         node_(service->context_),
         stream_(stream),
         credentials_(std::move(credentials)),
+        allows_stale_(allows_stale),
         monitor_(node_.environment->NewMonitor()),
         task_(node_.environment->Spawn("snapshot", [this] {
           const absl::Status status = Run();
@@ -71,7 +76,13 @@ class SnapshotService::SnapshotTask {
  private:
   absl::Status Run() {
     LOCKSTEP_RETURN_IF_ERROR(AwaitReadableState());
-    const absl::Status sent = Send();
+    const absl::Status fresh =
+        allows_stale_ ? absl::OkStatus()
+                      : CheckNoNewerCluster(node_, [this] { return !CheckCanceled().ok(); });
+    if (absl::IsFailedPrecondition(fresh)) {
+      return RefuseStale(fresh.message());
+    }
+    const absl::Status sent = fresh.ok() ? Send() : fresh;
     return absl::IsUnavailable(sent) || absl::IsResourceExhausted(sent)
                ? Error(sent.code(), std::string(sent.message()))
                : sent;
@@ -85,22 +96,32 @@ class SnapshotService::SnapshotTask {
                                      credentials_, node_.Now() + kConfirmTimeout);
   }
 
-  // A member without a majority saves its own state, but only one that it would serve to a reader.
+  // Not Unavailable: etcdctl would retry that for minutes.
+  static absl::Status RefuseStale(std::string_view cause) {
+    return absl::FailedPreconditionError(absl::StrCat(cause, ". ", net::kAllowStaleAdvice));
+  }
+
+  // A member without a quorum saves its state only on request, and only one that it would serve to a reader.
   absl::Status AwaitReadableState() const {
+    const auto is_response = [](const ReplyResult& reply) {
+      return std::holds_alternative<ReadResult>(reply) ||
+             std::holds_alternative<kv::CommandResult>(reply);
+    };
     const Instant end = node_.Now() + node_.settings->core.raft.election_timeout * kReplayTimeouts;
     while (true) {
-      ReplyResult reply;
-      for (const Consistency consistency :
-           {Consistency::kLinearizable, Consistency::kSerializable}) {
-        reply = RequireRoot(consistency);
-        if (std::holds_alternative<ReadResult>(reply) ||
-            std::holds_alternative<kv::CommandResult>(reply)) {
-          return ErrorOf(reply).value_or(absl::OkStatus());
-        }
+      ReplyResult reply = RequireRoot(Consistency::kLinearizable);
+      if (allows_stale_ && !is_response(reply)) {
+        reply = RequireRoot(Consistency::kSerializable);
+      }
+      if (is_response(reply)) {
+        return ErrorOf(reply).value_or(absl::OkStatus());
       }
       if (node_.Now() >= end) {
-        // Not Unavailable: etcdctl would retry that for minutes.
-        return absl::FailedPreconditionError(ErrorOf(reply).value_or(absl::OkStatus()).message());
+        return allows_stale_ ? absl::FailedPreconditionError(
+                                   ErrorOf(reply).value_or(absl::OkStatus()).message())
+                             : RefuseStale(
+                                   "no quorum confirms that this member has all acknowledged "
+                                   "writes: use another member");
       }
       LOCKSTEP_RETURN_IF_ERROR(CheckCanceled());
       node_.environment->Sleep(kPollInterval);
@@ -174,6 +195,7 @@ class SnapshotService::SnapshotTask {
   const ServiceContext& node_;
   const std::uint64_t stream_;
   const kv::Credentials credentials_;
+  const bool allows_stale_;
   const std::unique_ptr<net::Monitor> monitor_;
   bool is_canceled_ ABSL_GUARDED_BY(monitor_) = false;
   bool is_writable_ ABSL_GUARDED_BY(monitor_) = false;
@@ -201,7 +223,8 @@ class SnapshotService::Stream final : public rpc::Exchange {
       End(MalformedRequest());
       return;
     }
-    snapshot_ = service_.Begin(id_, client_.credentials());
+    snapshot_ = service_.Begin(id_, client_.credentials(),
+                               client_.Header(net::kAllowStaleHeader) == "true");
     if (snapshot_ == nullptr) {
       End(Error(Reason::kOverloaded));
     }
@@ -275,7 +298,8 @@ void SnapshotService::Stop() {
 }
 
 std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint64_t stream,
-                                                                      kv::Credentials credentials) {
+                                                                      kv::Credentials credentials,
+                                                                      bool allows_stale) {
   tasks_.erase(std::remove_if(tasks_.begin(), tasks_.end(),
                               [](const auto& task) { return task->has_ended(); }),
                tasks_.end());
@@ -283,7 +307,8 @@ std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint6
     --running_;
     return nullptr;
   }
-  return tasks_.emplace_back(std::make_shared<SnapshotTask>(this, stream, std::move(credentials)));
+  return tasks_.emplace_back(
+      std::make_shared<SnapshotTask>(this, stream, std::move(credentials), allows_stale));
 }
 
 }  // namespace lockstep::server::etcd

@@ -38,7 +38,8 @@ class SnapshotService {
   class Stream;
 
   // Starts a task. Returns null if too many snapshots are in progress.
-  std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream, kv::Credentials credentials);
+  std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream, kv::Credentials credentials,
+                                      bool allows_stale);
 
   const ServiceContext& context_;
   std::atomic<std::size_t>& running_;

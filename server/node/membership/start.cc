@@ -236,6 +236,11 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
   const Host host = launcher.host();
   EventLog* const log = &launcher.log();
   const Address configured = settings->advertised_peer_address();
+  if (const absl::Status moved = FinishMoveIntoMember(host.files, settings->data_dir);
+      !moved.ok()) {
+    return DataFailure(moved);
+  }
+  settings->data_dir = NodeDirectoryOf(host.files, settings->data_dir).string();
   if (settings->bootstraps()) {
     SetAdvertised(host.files, NodeId(), settings, log);
   }
@@ -283,9 +288,9 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
       AdoptNodeId(std::get<NodeId>(joined), settings);
       log->SetNode(settings->node_id);
     }
-    if (settings->etcd) {
-      if (const absl::Status linked = LinkMemberDirectory(host, settings->data_dir); !linked.ok()) {
-        return DataFailure(linked);
+    if (settings->etcd && settings->etcd->uses_member_directory) {
+      if (const absl::Status moved = MoveIntoMember(host.files, settings, log); !moved.ok()) {
+        return DataFailure(moved);
       }
       if (const absl::Status recorded = RecordForcing(host.files, *settings); !recorded.ok()) {
         return DataFailure(recorded);

@@ -121,7 +121,10 @@ void ReplicaLoop::Handle(Control& control) {
                           Accept(std::move(query), replica_);
                           Step(CheckpointRequest());
                         },
-                        [this](DefragmentQuery& query) { defragmenter().Add(std::move(query)); },
+                        [this](DefragmentQuery& query) {
+                          defragmenter().Add(std::move(query));
+                          Step(LogErasure());
+                        },
                         [this](WatchInput& watch) {
                           Accept(watch);
                           Step(std::move(watch));
@@ -173,6 +176,7 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
             replica_.WatchTaken(consumed.stream, consumed.bytes, now);
           },
           [&](const EndedWatch& ended) { replica_.EndWatch(ended.stream); },
+          [&](const LogErasure&) { replica_.EraseLog(now); },
           [&](const CheckpointRequest&) { replica_.RequestCheckpoint(now); }},
       input);
 }

@@ -40,12 +40,13 @@ class ReplicaLoop : public Dispatcher {
     std::vector<RequestId> ids;
   };
   struct CheckpointRequest {};
+  struct LogErasure {};
   // Each alternative maps to one method of Replica.
 
   using ReplicaInput = std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
                                     storage::StateResult, ValuesLoaded, DiskSpace, Request,
                                     CanceledRequest, LargeReadsConsumed, WatchInput,
-                                    WatchBytesConsumed, EndedWatch, CheckpointRequest>;
+                                    WatchBytesConsumed, EndedWatch, CheckpointRequest, LogErasure>;
   // An item in the core thread's inbox. A Control is a status or checkpoint query, watch input or corruption report.
   using Input = std::variant<ClientRequest, Control, Drain, ReplicaInput>;
 

@@ -10,9 +10,9 @@
 #include "absl/strings/str_join.h"
 #include "core/kv/machine/recovered_state.h"
 #include "core/kv/standby/codec.h"
+#include "server/node/datadir/recover.h"
 #include "server/node/standby/protection_checks.h"
 #include "server/node/standby/remote.h"
-#include "storage/recovery.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -205,9 +205,9 @@ absl::Status Promote(const Local& local, LocalState state,
   LOCKSTEP_ASSIGN_OR_RETURN(state, local.SettledState());
   const Revision last = state.revision;
   // Clients may have seen later revisions of the other cluster.
-  LOCKSTEP_RETURN_IF_ERROR(
-      local.SetState(&state, Mode::kActive, NewLink(state, {}),
-                     {.at_revision = last, .compact_to = {last.value + storage::kNumbersSkipped}}));
+  const Revision next = kv::RevisionAfterSkip(last, SkipSourceOf(*local.node().environment));
+  LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, Mode::kActive, NewLink(state, {}),
+                                          {.at_revision = last, .compact_to = next}));
   local.node().log->Write(LogLevel::kWarning, "standby-promoted",
                           {{"last_revision", last}, {"revision", state.revision}});
   return absl::OkStatus();

@@ -287,10 +287,12 @@ absl::StatusOr<Revision> Member::CompactedRevision(Revision known) const {
 }
 
 std::unique_ptr<net::CallStream> Member::Open(std::string_view method) const {
-  return caller_->Open(address_, method,
-                       {.connect_deadline = local_.node().Now() + kRefreshTimeout,
-                        .cancelled = local_.is_canceled()},
-                       /*needs_leader=*/true);
+  return caller_->Open(
+      address_, method,
+      {.connect_deadline = local_.node().Now() + kRefreshTimeout,
+       .headers = {{net::kAllowStaleHeader, "true"}},  // a seed's source may be fenced
+       .cancelled = local_.is_canceled()},
+      /*needs_leader=*/true);
 }
 
 absl::StatusOr<std::string> Member::Receive(net::CallStream& stream, Duration timeout) const {

@@ -230,7 +230,7 @@ class CompactionChecker : public Checker {
     if (term != before_.term) {
       followers_.clear();
     } else if (term != Term()) {
-      if (raft.log().base().index > before_.base) {
+      if (raft.log().base().index > before_.base && !effects.write->erases_dropped) {
         CheckCompaction(node, *effects.write);
       }
       CheckViewIsNeeded(node, effects);

@@ -34,7 +34,7 @@ def test_large_revision_survives_a_crash_and_a_restore(member):
     snapshot = member.save_snapshot()
     member.stop()
     member.wipe()
-    member.restore(snapshot)
+    member.restore(snapshot, '--keep-history')
     restart_and_check()
 
 

@@ -39,10 +39,9 @@ def test_recover_and_restore_after_a_crash(new_cluster):
 
     # The survivor does not know the commit index, so it must not serve its last checkpoint as a snapshot.
     survivor.start().wait_log('is ready')
-    for tool in ([cluster.programs / 'lockstepctl', '--timeout', '4s'], ['etcdctl', '--dial-timeout', '20s']):
-        result = run(*tool, '--endpoints', survivor.client, 'snapshot', 'save', cluster.directory / 'stale', code=None)
-        assert result.returncode != 0 and 'lockstepctl recover' in result.stderr
-        assert not (cluster.directory / 'stale').exists()
+    result = survivor.ctl('--timeout=4s', 'snapshot', 'save', '--allow-stale', 'stale', code=None)
+    assert result.returncode != 0 and 'lockstepctl recover' in result.stderr
+    assert not (cluster.directory / 'stale').exists()
 
     def recover():
         survivor.kill()
@@ -96,7 +95,7 @@ def test_no_empty_cluster_starts_beside_restored_data(new_cluster):
     assert "only 'lockstepd etcd'" in member.run(code=3).stderr
 
 
-def test_snapshot_of_a_partitioned_member_is_reported_as_stale(new_cluster):
+def test_snapshot_of_a_partitioned_member_is_refused(new_cluster):
     isolated, other, _ = cluster = new_cluster(3, ETCD_MODE, flags=['--election-timeout=500']).start()
     isolated.put('k', 'old')
     isolated.stop()  # after a clean shutdown, the member knows its applied index
@@ -109,8 +108,9 @@ def test_snapshot_of_a_partitioned_member_is_reported_as_stale(new_cluster):
     assert not cluster.ctl(*save).stderr
     assert cluster.ctl_json('snapshot', 'status', file, code=0)['revision'] == revision
     complete = file.read_bytes()
-    assert 'no quorum' in isolated.ctl(*save, '--timeout=1s', '--require-quorum', code=4).stdout
+    assert 'no quorum' in isolated.ctl(*save, '--timeout=1s', code=4).stdout
+    assert '--allow-stale' in run('etcdctl', f'--endpoints={isolated.client}', 'snapshot', 'save', file, code=None).stderr
     assert file.read_bytes() == complete
-    stale = isolated.ctl(*save, '--timeout=4s')
+    stale = isolated.ctl(*save, '--timeout=4s', '--allow-stale')
     assert json.loads(stale.stdout)['may_be_stale'] and 'may lack acknowledged writes' in stale.stderr
     assert [isolated.client in line for line in stale.stderr.splitlines()] == [False, True]

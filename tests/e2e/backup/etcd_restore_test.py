@@ -1,7 +1,7 @@
 """etcd's restore procedures, with etcd's own tools, on `lockstepd etcd`.
 
-These procedures replace or delete DATA_DIR/member. lockstepd keeps its own files beside that directory, and moves them
-to DATA_DIR/replaced-* when it detects such a change. The variable ETCDUTL names etcd's restore tool (default: etcdctl).
+These procedures copy, replace or delete DATA_DIR/member, which has lockstepd's files. The variable ETCDUTL names etcd's
+restore tool (default: etcdctl).
 """
 
 import itertools
@@ -13,7 +13,6 @@ import signal
 import pytest
 
 from harness import ETCD_MODE, NATIVE, TIMING, b64, can_mount, run
-from harness.steps import recover_arguments
 
 GOOD, BAD, NEWEST = ({'k': value} for value in ('good', 'bad', 'newest'))
 
@@ -85,8 +84,17 @@ def test_restore_is_imported_once(member, snapshot):
 def test_emptied_member_directory_starts_empty(member, snapshot):
     run('sh', '-c', 'rm -rf member/*', cwd=member.data_dir)
     assert restart(member).contents() == {}
-    member.data_dir, = replaced(member)
-    assert restart(member).contents() == BAD
+
+
+def test_archive_of_member_has_the_data_and_is_recovered(member, snapshot):
+    run('tar', '-cf', '../member.tar', 'member', cwd=member.data_dir)
+    seen = restart(member).put('k', 'newest')
+    member.wipe()
+    member.data_dir.mkdir()
+    run('tar', '-xf', '../member.tar', cwd=member.data_dir)
+    assert 'lockstepctl recover' in start_error(member)
+    member.recover('--yes-lose-what-only-others-had')
+    assert restart(member).contents() == BAD and member.put('k') > seen
 
 
 @pytest.mark.parametrize('end', ['stop', 'kill'])
@@ -115,9 +123,7 @@ def test_outdated_copy_of_member_stops_the_start(cluster, copied_while, end):
         run('cp', '-aT', f'../saved-{member}', 'member', cwd=member.data_dir)
         member.start(wait=False).wait('an exit or a start', lambda: not member.is_running() or member.is_listening())
         assert member.process.poll() == 3
-        assert 'nothing was rolled back' in member.log() and f'delete {member.data_dir}/member-stamp' in member.log()
-        (member.data_dir / 'member-stamp').unlink()
-    assert [member.contents() for member in cluster.start()] == [NEWEST] * 3
+        assert 'it is a copy' in member.log()
 
 
 def test_current_copies_are_accepted(member, snapshot):
@@ -135,7 +141,7 @@ def test_member_on_another_volume_is_refused(member, snapshot):
     link, volume = member.data_dir / 'member', member.directory / 'volume'
     link.rename(volume)
     link.symlink_to(volume)
-    assert restart(member).contents() == BAD and 'member-directory-not-used' in member.log()
+    assert restart(member).contents() == BAD
     link.unlink()
     shutil.rmtree(volume)
     restore(member, snapshot)
@@ -194,7 +200,7 @@ def test_membership_comes_from_the_restore(cluster, snapshot):
     assert len(cluster_ids) == 2
     # A restored member repairs itself from its peers.
     third.kill()
-    (third.data_dir / 'state.db').unlink()
+    (third.node_dir / 'state.db').unlink()
     for _ in range(2):
         assert restart(third, peers=[]).contents() == {'k': 'second'}
     restore(third, snapshot)
@@ -214,60 +220,45 @@ def test_single_restored_member_grows(cluster, snapshot):
 def test_only_a_complete_restore_is_imported(cluster, snapshot):
     member, other, _ = cluster
     directory, database = member.data_dir / 'member', member.data_dir / 'member/snap/db'
-    shutil.copytree(directory, other.data_dir / 'member')
-    assert 'no backup' in start_error(other)
     run('cp', snapshot, database)
-    assert 'cannot be imported' in start_error(member) and not replaced(member)
+    assert 'files of etcd beside' in start_error(member)
     restore(member, snapshot, f'--initial-cluster=m1=http://{member.peer},m2=https://{other.peer}')
-    assert 'needs TLS' in start_error(member) and not replaced(member)
+    assert 'needs TLS' in start_error(member)
     restore(member, snapshot)
     restored = database.read_bytes()
     shutil.copy(snapshot, database)
-    assert 'does not match' in start_error(member) and not replaced(member)
+    assert 'does not match' in start_error(member)
     database.write_bytes(restored)
     wal, = directory.glob('wal/*.wal')
     intact = wal.read_bytes()[:4096]
     for corrupt in (intact[:100], intact.replace(b'"m1"', b'"m9"')):
         wal.write_bytes(corrupt)
-        assert 'corrupt' in start_error(member) and not replaced(member)
+        assert 'corrupt' in start_error(member)
     # etcd is killed before a write has reached its database.
     wal.write_bytes(intact)
     put(restart_as_real_etcd(member), 'k', 'only in the WAL')
     member.kill()
     database.write_bytes(restored)
-    assert 'etcd has run' in start_error(member) and not replaced(member)
-    # Follow the advice of the error.
-    run('rm', '-r', directory, member.data_dir / 'member-link')
-    assert restart(member).contents() == BAD
+    assert 'etcd has run' in start_error(member)
 
 
-def test_running_member_keeps_its_files(cluster):
-    member, other, _ = cluster
-    restart(member).put('k')
-    shutil.rmtree(member.data_dir / 'member')
-    other.data_dir = member.data_dir
-    assert 'log.db' in start_error(other) and not replaced(member)
+def move_files_beside_member(member):
+    """Leaves the files where earlier releases and `lockstepctl snapshot restore` put them."""
+    member.kill()
+    run('sh', '-ec', 'rm member/lockstep/member-link; mv member/lockstep/* .; rm -r member', cwd=member.data_dir)
 
 
-def test_data_without_member_link_is_never_replaced(member, snapshot):
-    """The file member-link ties the data to DATA_DIR/member. Release 0.2 did not write it."""
-    directory, link = member.data_dir / 'member', member.data_dir / 'member-link'
-    run('rm', '-r', directory, link)
-    assert restart(member).contents() == BAD
+def test_data_beside_member_is_never_replaced(member, snapshot):
+    directory = member.data_dir / 'member'
     restore(member, snapshot)
     run('cp', '-a', directory, member.directory / 'imported')
-    assert restart(member).contents() == GOOD
-    member.put('k', 'newest')
+    restart(member).put('k', 'newest')
+    move_files_beside_member(member)
     restore(member, snapshot)
-    link.unlink()
     assert 'either may be the newer one' in start_error(member)
     shutil.rmtree(directory)
     (member.directory / 'imported').rename(directory)
     assert restart(member).contents() == NEWEST and not (directory / 'snap/db').is_file()
-    member.kill()
-    shutil.rmtree(directory)
-    member.ctl(*recover_arguments(member, 'new'))
-    assert restart(member).contents() == NEWEST
 
 
 def test_upgrade_and_rollback(cluster, member, snapshot, programs, old_programs):
@@ -288,7 +279,7 @@ def test_upgrade_and_rollback(cluster, member, snapshot, programs, old_programs)
 
 
 def kill_at_each_rename(member, contents):
-    """Kills a start at each rename(2) in turn. The next start must have `contents`, and keep the replaced files."""
+    """Kills a start at each rename(2) in turn. The next start must have `contents`."""
     before = member.data_dir.rename(member.directory / f'before-{contents["k"]}')
     timing = ['--heartbeat-interval=10', '--election-timeout=100']
     for step in itertools.count(1):
@@ -297,27 +288,21 @@ def kill_at_each_rename(member, contents):
                                                       '-e', f'inject=/^rename:signal=KILL:when={step}'])
         member.wait('the kill', lambda: not member.is_running() or 'serving client traffic' in member.log())
         if member.is_running():
-            assert step > 10
+            assert step > 5
             member.kill()
             return
         assert member.wait_exit() == -signal.SIGKILL
         assert restart(member, *timing).contents() == contents
-        member.kill()
-        kept, = replaced(member)
-        for file in (*before.glob('*.db*'), before / 'join'):
-            assert (kept / file.name).read_bytes() == file.read_bytes(), (step, file)
+        assert not list(member.data_dir.glob('*.db*'))
         member.wipe()
 
 
-def test_restore_and_its_undo_survive_kills(member, snapshot):
-    directory = member.data_dir / 'member'
-    backup = directory.rename(member.directory / 'member.bak')
-    restore(member, snapshot)
-    os.truncate(next(directory.glob('wal/*.wal')), 4096)  # avoids copying 64 MB of zeros
-    kill_at_each_rename(member, GOOD)
-    shutil.rmtree(directory)
-    backup.rename(directory)
+def test_move_and_restore_survive_kills(member, snapshot):
+    move_files_beside_member(member)
     kill_at_each_rename(member, BAD)
+    restore(member, snapshot)
+    os.truncate(next(member.data_dir.glob('member/wal/*.wal')), 4096)  # avoids copying 64 MB of zeros
+    kill_at_each_rename(member, GOOD)
 
 
 @pytest.mark.parametrize('mode', [ETCD_MODE, NATIVE])
@@ -333,7 +318,7 @@ def test_different_restores_reject_each_other(cluster, snapshot, new_cluster, mo
     restart(cluster[3]).put('k', 'else')  # at the same revision as in `snapshot`
     mistakes = [[cluster[3].save_snapshot(name='other')]]
     if mode == NATIVE:  # etcdctl 3.4 lacks these flags
-        mistakes += [[snapshot, '--bump-revision=5', '--mark-compacted'], [snapshot, '--mark-compacted']]
+        mistakes += [[snapshot, '--bump-revision=5', '--mark-compacted'], [snapshot, '--keep-history']]
     first, second, third = new_cluster(3, mode)
     start_from(first, snapshot)
     start_from(second, snapshot)

@@ -61,7 +61,7 @@ def test_snapshot_under_load_has_all_acknowledged_writes(source):
 
 def test_restored_cluster_keeps_history_leases_and_revisions(source, snapshot, new_cluster):
     revision = source.ctl_json('snapshot', 'status', snapshot)['revision']
-    first, second, third = cluster = start_restored(new_cluster(3), snapshot)
+    first, second, third = cluster = start_restored(new_cluster(3), snapshot, '--keep-history')
     for member in cluster:
         assert kvs_at(member) == kvs_at(source[1], revision)
     assert kvs_at(second, revision - 20) == kvs_at(source[2], revision - 20)
@@ -83,7 +83,7 @@ def test_snapshot_of_etcd_is_restored(member):
     file.write_bytes(lzma.decompress((FORMATS / 'etcd-3.4.snapshot.xz').read_bytes()))
     status = member.ctl_json('snapshot', 'status', file)
     assert (status['hash'], status['revision'], status['records']) == ('7d21332c', 10, 17)  # as etcdctl prints them
-    restored = json.loads(member.restore(file, '--json').stdout)
+    restored = json.loads(member.restore(file, '--json', '--keep-history').stdout)
     assert (restored['revision'], restored['keys'], restored['leases']) == (10, 5, 1)
     found = {key: (unb64(kv['value']), kv['create_revision'], kv['mod_revision'], kv['version'])
              for key, kv in member.start().kvs().items()}

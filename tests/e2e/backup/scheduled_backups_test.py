@@ -44,6 +44,21 @@ def test_members_share_a_directory(new_cluster, member, directory):
     assert member.start().contents() == {'a': 'saved'}
 
 
+def test_retention_follows_revisions_after_a_wrong_clock(member, directory):
+    member.start(*backup_flags(directory))
+    wait_backups(1, member)
+    member.stop()
+    first = backups(directory)[0]
+    origin = first.name.split('-')[3]
+    ahead, behind = (directory / f'lockstep-{year}0101T000000.000Z-r{revision}-{origin}'
+                     for year, revision in ((2200, 1), (1980, 1000)))
+    for file in (ahead, behind):
+        shutil.copy(first, file)
+    member.start(*backup_flags(directory)).put('k')
+    member.wait('the deletion of old data with a late date', lambda: not ahead.exists())
+    assert behind.exists() and member.log().count('event=backup-misdated') == 1
+
+
 def test_restart_keeps_the_schedule_and_verifies_the_backup(member, directory):
     def restart():
         member.kill()
@@ -126,7 +141,7 @@ def test_restoring_an_earlier_revision_undoes_a_delete(member):
         assert not member.data_dir.exists()
     member.restore(snapshot, '--revision', '', code=2)
 
-    assert 'granted again' in member.restore(snapshot, '--revision', before).stderr
+    assert 'granted again' in member.restore(snapshot, '--revision', before, '--keep-history').stderr
     assert member.start().kvs() == expected
     assert member.call('lease/timetolive', {'ID': 7})['grantedTTL'] == '60'
     assert member.put('next') == before + 1

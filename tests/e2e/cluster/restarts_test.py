@@ -35,7 +35,8 @@ def test_crashed_member_refuses_local_reads_until_it_has_a_quorum(cluster):
     start([member], *TIMING)
     member.stop()  # after a crash, a clean stop does not establish the commit index
     start([member], *TIMING)
-    for command in (['snapshot', 'save', 'backup.db'], ['--timeout=2s', 'get', 'k', '--consistency=serializable']):
+    for command in (['snapshot', 'save', '--allow-stale', 'backup.db'],
+                    ['--timeout=2s', 'get', 'k', '--consistency=serializable']):
         result = member.ctl(*command, code=None)
         assert result.returncode != 0 and 'lockstepctl recover' in result.stderr
     assert not (cluster.directory / 'backup.db').exists()
@@ -63,7 +64,7 @@ def test_cleanly_stopped_member_serves_local_reads_without_a_quorum(cluster):
     start([leader], *TIMING)
     assert not (leader.data_dir / 'clean-stop').exists()
     assert leader.ctl('get', 'k', '--raw', '--consistency=serializable').stdout == 'v'
-    leader.ctl('snapshot', 'save', 'backup.db')
+    leader.ctl('--timeout=4s', 'snapshot', 'save', '--allow-stale', 'backup.db')
 
 
 def test_leases_are_granted_after_the_first_leader_crashes(cluster):

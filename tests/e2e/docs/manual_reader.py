@@ -22,11 +22,11 @@ from manual_pages import ADDRESS, Block, Link, parse
 WALKTHROUGHS = [
     ['getting-started.md'],
     ['three-machines.md', 'security.md', 'backup.md', 'monitoring.md', 'usage-and-load.md', 'troubleshooting.md',
-     'upgrades.md', 'restore.md', 'disaster-recovery.md', 'members.md'],
+     'upgrades.md', 'restore.md', 'undo.md', 'disaster-recovery.md', 'members.md'],
     ['migrate-from-etcd.md'],
     ['standby.md'],
 ]
-BUMP_SNAPSHOT = 'restore.md#if-etcds-tool-cannot-bump-the-revision'
+BUMP_SNAPSHOT = 'migrate-from-etcd.md#if-etcds-tool-cannot-bump-the-revision'
 # These need etcd's unit, so they run only where migrate-from-etcd.md links to them.
 LINKED_ONLY = ['restore.md#restore-with-etcds-tools', BUMP_SNAPSHOT, 'migrate-from-etcd.md#stop-etcd']
 # These only summarize a page that has its own walkthrough.
@@ -233,8 +233,8 @@ def backups_survive_a_purge(reader: Reader) -> None:
 
 # These functions create the situation that a section assumes.
 PRECONDITIONS: dict[str, Callable[[Reader], object]] = {
-    'restore.md#undo-an-accidental-delete': delete_key,
-    'restore.md#if-the-history-is-compacted': delete_key_and_compact,
+    'undo.md#copy-the-keys-from-the-history': delete_key,
+    'undo.md#if-the-history-is-compacted': delete_key_and_compact,
     'disaster-recovery.md#recover-from-quorum-loss': lambda reader: reader.destroy('10.0.0.2', '10.0.0.3'),
     'disaster-recovery.md#recover-from-total-loss': lose_all,
     'members.md#prepare-a-new-member': new_member,

@@ -219,7 +219,7 @@ def test_advice_about_volumes_applies_to_etcd_mode(cluster):
     member.kill()
     assert member.start('--data-dir=empty', wait=False).wait_exit() == 7
     assert 'etcdctl member add' in member.log() and '--join' not in member.log(all_starts=True)
-    assert not (cluster.directory / 'empty/log.db').exists(), 'it must not have bootstrapped'
+    assert not list(cluster.directory.glob('empty/**/log.db')), 'it must not have bootstrapped'
     member.peer_port = member.spare_port
     assert 'moved-from=' in member.run('--lockstep-settings=auto-move=off', code=3).stderr.splitlines()[-1]
     member.run('--check-config', '--lockstep-settings=allow-empty-cluster=on')

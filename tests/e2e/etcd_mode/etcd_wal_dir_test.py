@@ -34,7 +34,7 @@ def test_log_follows_the_flag(member):
         assert key_count(restart(member, f'--data-dir={data}', f'--wal-dir={wal_dir}')) == written, wal_dir
         ok(member.try_put(f'k{written}', VALUE))
         is_outside = wal_dir != '' and 'member' not in wal_dir
-        assert (size(member.data_dir, 'log.db-entries') < len(VALUE)) == is_outside, wal_dir
+        assert (size(member.node_dir, 'log.db-entries') < len(VALUE)) == is_outside, wal_dir
         assert not is_outside or size(member.directory / wal_dir, '*.entries') > len(VALUE)
 
 
@@ -51,8 +51,8 @@ def test_missing_log_is_repaired_only_on_request(new_cluster):
     ok(member.try_put('k'))
     member.kill()
     shutil.rmtree(member.directory / 'wal-1')
-    assert f'replace {member.data_dir}/log.db-entries' in member.run('--wal-dir=wal-1', code=3).stderr
-    (member.data_dir / 'log.db-entries').unlink()
+    assert f'replace {member.node_dir}/log.db-entries' in member.run('--wal-dir=wal-1', code=3).stderr
+    (member.node_dir / 'log.db-entries').unlink()
     member.restart().wait('the repair', lambda: member.is_listening() and key_count(member) == 1)
 
 
@@ -82,7 +82,7 @@ def test_copy_does_not_disturb_the_original(member):
 def test_downgrade_moves_the_log_back(new_cluster):
     member, _ = cluster = new_cluster(2, ETCD_MODE)  # without its peer, the member stays at the first cluster version
     member.start('--wal-dir=wal').wait_log('serving client traffic')
-    member.wait('the members file', lambda: size(member.data_dir, 'members'))
+    member.wait('the members file', lambda: size(member.node_dir, 'members'))
     member.kill()
     member.ctl('downgrade', '--data-dir', member.data_dir)
     shutil.rmtree(member.directory / 'wal')
@@ -98,5 +98,5 @@ def test_force_new_cluster_keeps_the_data_and_a_complete_copy(new_cluster):
     (survivor.directory / 'wal-1').rename(survivor.directory / 'moved')
     survivor.start('--wal-dir=moved', '--force-new-cluster')
     assert survivor.try_call('kv/range', {'key': b64('k')})['kvs'][0]['value'] == b64(VALUE)
-    assert size(survivor.data_dir, 'before-recovery-*/log.db-entries') > len(VALUE)
-    assert size(survivor.data_dir, 'log.db-entries') < 512
+    assert size(survivor.node_dir, 'before-recovery-*/log.db-entries') > len(VALUE)
+    assert size(survivor.node_dir, 'log.db-entries') < 512

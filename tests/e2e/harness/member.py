@@ -214,14 +214,20 @@ class Member(CtlTarget):
         if self.data_dir.exists():
             shutil.rmtree(self.data_dir)
 
+    @property
+    def node_dir(self):
+        """The directory of the node's files, which etcd mode moves into member/."""
+        inside = self.data_dir / 'member/lockstep'
+        return inside if inside.exists() else self.data_dir
+
     def value_files(self):
         """Returns the paths of the value files, oldest first."""
-        return sorted(self.data_dir.glob('state.db-values_*'), key=lambda path: int(path.name.rpartition('_')[2]))
+        return sorted(self.node_dir.glob('state.db-values_*'), key=lambda path: int(path.name.rpartition('_')[2]))
 
     def state_bytes(self):
         """Returns the size of state.db and its value files."""
         total = 0
-        for path in (self.data_dir / 'state.db', *self.value_files()):
+        for path in (self.node_dir / 'state.db', *self.value_files()):
             with contextlib.suppress(FileNotFoundError):
                 total += path.stat().st_size
         return total

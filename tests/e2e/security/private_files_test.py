@@ -40,3 +40,10 @@ def test_what_is_no_data_keeps_its_mode(etcd_member):
     start(member, '--log-outputs=stderr,node.log', f'--listen-client-urls={member.client_url},unix://socket:0')
     assert shared(member.data_dir) == [member.data_dir.name, 'notes']
     assert [(member.directory / name).stat().st_mode & 0o777 for name in ('node.log', 'socket:0')] == [0o640, 0o750]
+
+
+def test_restored_data_is_private(new_cluster):
+    source, target = new_cluster()[1], new_cluster()[1]
+    source.start().put('k')
+    target.restore(source.save_snapshot(), umask=0o022)
+    assert shared(target.data_dir) == []

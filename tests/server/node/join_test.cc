@@ -279,7 +279,7 @@ TEST_F(JoinTest, ARollbackVoidsTheLinkToTheMemberDirectory) {
   std::string older(Unseal(current).value());
   older.erase(older.find('#'), older.find("# node") - older.find('#'));
   for (const bool rolled_back : {true, false}) {
-    ASSERT_TRUE(LinkMemberDirectory(SystemHost(), data).ok());
+    ASSERT_TRUE(WriteLink(SystemFileSystem(), data / kMemberLinkName, {.id = 1}).ok());
     ASSERT_EQ(ReplaceFile(SystemFileSystem(), data / kMemberFileName,
                           rolled_back ? Seal(older) : current),
               absl::OkStatus());

@@ -68,6 +68,7 @@ class RestoreTest : public testing::Test {
   RestoreTest() {
     options_.data_dir = directory_ / "new";
     options_.identity = {{8}, {1}};
+    options_.keeps_history = true;
     options_.members = MembershipWithAddresses({{1}});
   }
 
@@ -222,7 +223,7 @@ TEST_F(RestoreTest, BumpsTheRevision) {
   const std::string file = Export(&log.machine);
   options_.bump_revision = 1000;
   EXPECT_TRUE(absl::IsInvalidArgument(Failure(file)));
-  options_.mark_compacted = true;
+  options_.keeps_history = false;
   const auto restored = Restore(file);
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{log.machine.revision().value - 1 + 1000});

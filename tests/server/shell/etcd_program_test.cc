@@ -132,6 +132,8 @@ TEST(EtcdFlagsTest, MapsLimitsAndTimeoutsToSettings) {
   EXPECT_EQ(settings.log_level, LogLevel::kWarning);
   EXPECT_EQ(settings.etcd->log_outputs, (Texts{"stdout", "/var/log/etcd"}));
   EXPECT_EQ(Parsed({"--quota-backend-bytes=-1"}).core.data_bytes_max, 0u);
+  EXPECT_EQ(Parsed({"--auto-compaction-retention=0"}).core.history_age, Duration());
+  EXPECT_EQ(Parsed({}).core.history_age, Duration());
   EXPECT_EQ(Parsed({"--auto-compaction-retention=30m"}).core.history_age, Seconds(1800));
   const Settings counted =
       Parsed({"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"});

@@ -67,8 +67,7 @@ restore:
   snapshot: ""
   # The claim that has the file. Default: the backup claim of pod 0.
   claim: ""
-  # Further flags of `lockstepctl snapshot restore`, such as --revision=17. Without --bump-revision=N and
-  # --mark-compacted, the new cluster reuses revisions, and watchers silently miss writes.
+  # Further flags of `lockstepctl snapshot restore`, such as --revision=17.
   flags: []
 recover:
   # Name of the pod whose data starts a new cluster after a permanent loss of quorum.

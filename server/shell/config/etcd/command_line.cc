@@ -106,7 +106,7 @@ absl::Status CheckNoSecurityLost(const Values& replaced, const Values& file) {
 class Translation {
  public:
   explicit Translation(const Values& values) : values_(values) {
-    settings_.etcd.emplace();
+    settings_.etcd.emplace().uses_member_directory = true;
     settings_.etcd->notes = values.notes;
     settings_.log_format = LogFormat::kEtcd;
     settings_.listen_metrics = std::nullopt;  // the client port serves metrics too
@@ -196,7 +196,7 @@ class Translation {
       return FlagError("wal-dir", "the path has a line break");
     }
     const fs::path member = resolve(fs::path(settings_.data_dir) / "member");
-    // etcd's default, spelled out. member/ holds no data here, and may be replaced.
+    // etcd's default, spelled out.
     if (!error && absl::StrCat(wal.string(), "/").starts_with(absl::StrCat(member.string(), "/"))) {
       etcd().notes.emplace_back("--wal-dir is within member/: the log stays in --data-dir");
     } else {
@@ -644,12 +644,11 @@ class Translation {
         DurationOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600)));
     if (mode == "revision") {
       settings_.core.history_revisions = static_cast<std::uint64_t>(kept.ns);
-      return absl::OkStatus();
     }
-    return kept == Duration()
-               ? absl::OkStatus()
-               : Set(kRetention, "history-age-ms",
-                     kept > kYear ? "0" : milliseconds(std::max(kept, Milliseconds(1))));
+    // As in etcd, history has no age limit of its own.
+    const bool has_age_limit = mode == "periodic" && kept != Duration() && kept <= kYear;
+    return Set(kRetention, "history-age-ms",
+               has_age_limit ? milliseconds(std::max(kept, Milliseconds(1))) : "0");
   }
 
   // The member's identity, addresses and TLS settings can only be set through etcd's flags.

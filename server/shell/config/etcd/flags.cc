@@ -151,7 +151,7 @@ std::vector<Flag> MakeFlags() {
        "Meaning of --auto-compaction-retention: periodic or revision."},
       {"auto-compaction-retention", "0", Use::kSupported,
        "History to retain: a duration such as 30m, a number of hours, or in revision mode a number "
-       "of revisions. 0: one day."},
+       "of revisions. 0: all, while there is space."},
       {"max-txn-ops", "128", Use::kSupported,
        "Maximum number of operations in a transaction, up to 65536."},
       {"max-request-bytes", "1572864", Use::kSupported,

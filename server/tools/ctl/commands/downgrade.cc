@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/membership.h"
 #include "core/stored_state.h"
+#include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/wal_directory.h"
 #include "server/shell/os/system_host.h"
@@ -69,12 +70,13 @@ class DowngradeCommand final : public Command {
 
  private:
   absl::StatusOr<storage::NodeFiles> LockIfOldEnough() const {
+    const std::filesystem::path directory = NodeDirectoryOf(SystemFileSystem(), data_dir_);
     LOCKSTEP_ASSIGN_OR_RETURN(
         const storage::Identity identity,
-        IdentityOfDirectory(SystemFileSystem(), data_dir_, cluster_name_, node_));
+        IdentityOfDirectory(SystemFileSystem(), directory, cluster_name_, node_));
     LOCKSTEP_ASSIGN_OR_RETURN(
         storage::NodeFiles files,
-        storage::LockNodeFiles(data_dir_, "", identity, storage::Expect::kFiles,
+        storage::LockNodeFiles(directory.string(), "", identity, storage::Expect::kFiles,
                                storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
     const std::uint32_t version = ClusterVersionIn(files.stored);
     if (version > raft::kRulesOfRelease05) {
@@ -88,6 +90,9 @@ class DowngradeCommand final : public Command {
 
   // Returns the oldest release that can open the directory now.
   absl::StatusOr<std::string> Downgrade() const {
+    LOCKSTEP_RETURN_IF_ERROR(FinishMoveIntoMember(SystemFileSystem(), data_dir_));
+    LOCKSTEP_RETURN_IF_ERROR(LockIfOldEnough().status());
+    LOCKSTEP_RETURN_IF_ERROR(MoveOutOfMember(SystemFileSystem(), data_dir_));
     {
       LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
       // Its file formats are the present ones.
@@ -125,7 +130,7 @@ void AddDowngrade(CLI::App& app, CommandSet& commands) {
   commands.Add<DowngradeCommand>(
       app, "downgrade",
       "Prepare a stopped node for a rollback, and print the oldest release that can open its "
-      "files: 0.1, 0.2, 0.3 or 0.4. Possible while one member still runs that release.");
+      "files: 0.1 to 0.5. Possible while one member still runs that release.");
 }
 
 }  // namespace lockstep::server::ctl

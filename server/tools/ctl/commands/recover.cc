@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "server/node/base/text.h"
+#include "server/node/datadir/member_directory.h"
 #include "server/shell/config/rows.h"
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
@@ -136,7 +137,7 @@ class RecoverCommand final : public Command {
   }
 
   absl::Status Parse(const Context&) override {
-    options_.data_dir = data_dir_;
+    options_.data_dir = NodeDirectoryOf(SystemFileSystem(), data_dir_);
     if (options_.new_cluster_name.empty() || options_.new_cluster_name == options_.cluster_name) {
       return Invalid("recover: --new-cluster-name must differ from --cluster-name");
     }
@@ -151,6 +152,7 @@ class RecoverCommand final : public Command {
 
   Printed Run(const Context& context) override {
     options_.state_machine = context.state_machine;
+    options_.skip = SkipSourceOf(SystemHost().environment);
     const bool json = context.json;
     const absl::StatusOr<RecoverPlan> plan = PlanRecovery(SystemFileSystem(), options_);
     if (!plan.ok()) {

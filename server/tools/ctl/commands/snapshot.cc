@@ -1,7 +1,6 @@
 // `lockstepctl snapshot`: saves all data to a file in etcd's format, verifies such a file, and restores a data
 // directory from it.
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -16,16 +15,21 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "net/client/caller.h"
+#include "net/shell/grpc_transport.h"
 #include "server/node/base/settings.h"
 #include "server/node/base/text.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/restore.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
 #include "server/shell/config/table.h"
+#include "server/shell/os/private_files.h"
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
@@ -61,27 +65,45 @@ absl::Status StatusOf(const net::Error& error) {
 
 // ---- save
 
-// A standby or a fenced cluster refuses linearizable reads of keys, but not of its users.
-bool IsInactive(net::Client& client, const std::string& endpoint) {
+// Checks what etcd and release 0.5 do not check before they send a snapshot.
+std::optional<net::Error> CheckUpToDate(net::Client& client, const std::string& endpoint) {
   const auto status =
       client.Status(endpoint, {.timeout = std::min(client.options().call_timeout / 8, Seconds(1))});
-  return status.done() && status.value().has_standby() &&
-         status.value().standby().mode() != v1::StandbyStatus::REPLAYING;
+  if (const auto mode = status.done() ? status.value().standby().mode() : v1::StandbyStatus::ACTIVE;
+      mode != v1::StandbyStatus::ACTIVE && mode != v1::StandbyStatus::REPLAYING) {
+    // Such a cluster refuses linearizable reads of keys, but not of its users. It checks the rest itself.
+    return client.AuthStatus().error();
+  }
+  pb::RangeRequest read;
+  read.set_key("a");
+  read.set_count_only(true);
+  if (const std::optional<net::Error> error = client.Range(read).error(); error || status.done()) {
+    return error;
+  }
+  constexpr net::Method kListAlarms = {"/etcdserverpb.Maintenance/Alarm",
+                                       net::Idempotency::kReadOnly};
+  pb::AlarmRequest request;
+  request.set_alarm(pb::CORRUPT);
+  net::Caller caller(client.options(), &client.environment(),
+                     net::MakeGrpcTransport(client.options()));
+  net::Caller::Call call(caller, {}, net::Caller::Route::kAnyMember);
+  const auto alarms = caller.Invoke<pb::AlarmResponse>(call, kListAlarms, request);
+  if (alarms.done() && !alarms.value().alarms().empty()) {
+    return net::InvalidError(
+        "the cluster has a CORRUPT alarm, which is also the fence of a switchover");
+  }
+  return alarms.error();
 }
 
 // Returns the first endpoint that serves a linearizable read, and thus has applied all acknowledged writes.
 absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration timeout) {
-  pb::RangeRequest read;
-  read.set_key("a");
-  read.set_count_only(true);
   std::string reasons;
   for (const std::string& endpoint : cluster.endpoints) {
     net::ClientOptions one = cluster;
     one.endpoints = {endpoint};
     one.call_timeout = timeout / static_cast<std::int64_t>(cluster.endpoints.size());
     LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client, net::Client::Connect(one));
-    const std::optional<net::Error> error =
-        IsInactive(*client, endpoint) ? client->AuthStatus().error() : client->Range(read).error();
+    const std::optional<net::Error> error = CheckUpToDate(*client, endpoint);
     if (!error) {
       return endpoint;
     }
@@ -93,15 +115,18 @@ absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Dura
       absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
 }
 
-absl::Status DownloadSnapshot(const net::ClientOptions& cluster, PartialFile* file) {
+absl::Status DownloadSnapshot(const net::ClientOptions& cluster, bool allows_stale,
+                              PartialFile* file) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client,
                             net::Client::Connect(cluster));
   absl::Status written;
   const std::optional<net::Error> error = client
-                                              ->Snapshot([&](std::string_view chunk) {
-                                                written = file->Write(chunk);
-                                                return written.ok();
-                                              })
+                                              ->Snapshot(
+                                                  [&](std::string_view chunk) {
+                                                    written = file->Write(chunk);
+                                                    return written.ok();
+                                                  },
+                                                  {}, allows_stale)
                                               .error();
   LOCKSTEP_RETURN_IF_ERROR(written);
   if (error) {
@@ -113,8 +138,8 @@ absl::Status DownloadSnapshot(const net::ClientOptions& cluster, PartialFile* fi
   return file->Commit();
 }
 
-// Saves from the first endpoint that a quorum confirms to be up to date. If there is none, it saves from the first
-// reachable endpoint with a warning, or fails with --require-quorum.
+// Saves from the first endpoint that is up to date. If there is none, it fails, or with --allow-stale saves from the
+// first reachable one.
 class SnapshotSaveCommand final : public Command {
  public:
   Needs needs() const override { return Needs::kEndpoints; }
@@ -122,62 +147,79 @@ class SnapshotSaveCommand final : public Command {
   void DeclareFlags(CLI::App& app) override {
     app.add_option("FILE", file_, "Output path; replaced once the snapshot is complete.")
         ->required();
-    app.add_flag("--require-quorum", require_quorum_,
-                 "Fail, instead of warning, if no quorum confirms that the data is up to date.");
+    CLI::Option* const stale = app.add_flag(
+        "--allow-stale", allows_stale_,
+        "Save data that may lack acknowledged writes if there is no other: that of a member "
+        "without a quorum, of a fenced cluster, or of a standby that is cut off from its source.");
+    app.add_flag("--require-quorum", "Fail unless the data is up to date. This is the default.")
+        ->excludes(stale);
   }
 
   Printed Run(const Context& context) override {
-    const net::ClientOptions cluster = ClientOptionsOf(context);
-    const bool json = context.json;
-    const Duration search = require_quorum_ ? cluster.call_timeout : cluster.call_timeout / 2;
-    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
-    net::ClientOptions source = cluster;
-    if (up_to_date.ok()) {
-      source.endpoints = {*up_to_date};
-    } else if (require_quorum_) {
-      return PrintSnapshotError(up_to_date.status(), json);
-    } else {
-      source.call_timeout = cluster.call_timeout - search;
+    net::ClientOptions cluster = ClientOptionsOf(context);
+    if (allows_stale_) {
+      cluster.call_timeout = cluster.call_timeout / 2;
     }
     Printed printed;
-    for (net::ClientOptions others = cluster;;) {
-      PartialFile file(file_);
-      if (!file.status().ok()) {
-        return PrintSnapshotError(file.status(), json);
-      }
-      const absl::Status saved = DownloadSnapshot(source, &file);
-      if (saved.ok()) {
-        break;
-      }
-      if (file.is_renamed()) {
-        return Print(net::Unknown{.reason = std::string(saved.message())}, json);
-      }
-      if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
-        return PrintSnapshotError(saved, json);
-      }
-      std::erase(others.endpoints, source.endpoints.front());
-      const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
-      if (!next.ok()) {
-        return PrintSnapshotError(saved, json);
-      }
-      source.endpoints = {*next};
-      absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
-                      saved.message(), "\n");
+    absl::Status saved = SaveUpToDate(cluster, &printed.err);
+    const bool is_stale = !saved.ok() && allows_stale_ && is_unconfirmed_;
+    if (is_stale) {
+      printed.err = absl::StrCat(
+          "lockstepctl: warning: the snapshot may lack acknowledged writes: ", saved.message(),
+          "\n");
+      saved = Save(cluster, /*allows_stale=*/true);
     }
-    if (!up_to_date.ok()) {
-      printed.err =
-          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
-                       up_to_date.status().message(), "\n");
+    if (!saved.ok()) {
+      return is_renamed_ ? Print(net::Unknown{.reason = std::string(saved.message())}, context.json)
+                         : PrintSnapshotError(saved, context.json);
     }
     printed.out =
-        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
-             : absl::StrCat("Snapshot saved at ", file_, "\n");
+        context.json ? absl::StrCat("{\"ok\":true", is_stale ? ",\"may_be_stale\":true" : "", "}\n")
+                     : absl::StrCat("Snapshot saved at ", file_, "\n");
     return printed;
   }
 
  private:
+  absl::Status Save(const net::ClientOptions& source, bool allows_stale) {
+    PartialFile file(file_);
+    LOCKSTEP_RETURN_IF_ERROR(file.status());
+    absl::Status saved = DownloadSnapshot(source, allows_stale, &file);
+    is_renamed_ = file.is_renamed();
+    return saved;
+  }
+
+  // Starts over at another endpoint if one fails or refuses.
+  absl::Status SaveUpToDate(net::ClientOptions others, std::string* warnings) {
+    absl::StatusOr<std::string> endpoint = FindUpToDate(others, others.call_timeout);
+    if (!endpoint.ok()) {
+      is_unconfirmed_ = true;
+      return {
+          endpoint.status().code(),
+          absl::StrCat(endpoint.status().message(),
+                       allows_stale_ ? "" : "\n--allow-stale saves what a reachable member has")};
+    }
+    while (true) {
+      net::ClientOptions source = others;
+      source.endpoints = {*endpoint};
+      absl::Status saved = Save(source, /*allows_stale=*/false);
+      is_unconfirmed_ = absl::StrContains(saved.message(), net::kAllowStaleAdvice);
+      if (is_renamed_ || !(is_unconfirmed_ || absl::IsUnavailable(saved))) {
+        return saved;
+      }
+      std::erase(others.endpoints, *endpoint);
+      endpoint = FindUpToDate(others, others.call_timeout);
+      if (!endpoint.ok()) {
+        return saved;
+      }
+      absl::StrAppend(warnings, "lockstepctl: warning: started over at ", *endpoint, ": ",
+                      saved.message(), "\n");
+    }
+  }
+
   std::string file_;
-  bool require_quorum_ = false;
+  bool allows_stale_ = false;
+  bool is_unconfirmed_ = false;  // the last attempt has failed because the data may be stale
+  bool is_renamed_ = false;      // the file is replaced
 };
 
 // ---- status
@@ -311,12 +353,15 @@ class SnapshotRestoreCommand final : public Command {
            "Revision to restore the keys to, for example the one before an accidental delete. "
            "Default: the last one. 'snapshot status' shows the range.")
         ->type_name("NUMBER");
+    app.add_flag("--keep-history", keeps_history_,
+                 "Keep the history, and continue at the snapshot's revision instead of skipping "
+                 "revisions. Clients must discard every revision that they have seen.");
     app.add_option("--bump-revision", bump_revision_,
-                   "Number of revisions to skip, so that none that clients have seen since the "
-                   "snapshot is reused. Requires --mark-compacted.")
+                   "Skip exactly this many revisions, which must be more than clients have seen "
+                   "since the snapshot. Default: the first leader chooses by its clock.")
         ->type_name("NUMBER");
     app.add_flag("--mark-compacted", mark_compacted_,
-                 "Compact all history, so that watchers of earlier revisions must list again.");
+                 "Compact all history, so that watchers list again. This is the default.");
   }
 
   absl::Status Parse(const Context&) override {
@@ -329,11 +374,11 @@ class SnapshotRestoreCommand final : public Command {
       return Invalid("snapshot restore: --peer must be given for each member, this node included");
     }
     absl::StrAppend(&start_flags_, " --initial-cluster-state existing");
-    options_ = {.data_dir = data_dir_,
+    options_ = {.data_dir = NodeDirectoryOf(SystemFileSystem(), data_dir_),
                 .identity = {settings.cluster_id(), settings.node_id},
                 .members = settings.initial_membership(),
                 .checks_hash = !skip_hash_check_,
-                .mark_compacted = mark_compacted_};
+                .keeps_history = keeps_history_};
     if (revision_) {
       LOCKSTEP_ASSIGN_OR_RETURN(options_.revision.value, ParseNumber("snapshot restore: --revision",
                                                                      *revision_, 1, INT64_MAX));
@@ -342,15 +387,16 @@ class SnapshotRestoreCommand final : public Command {
       LOCKSTEP_ASSIGN_OR_RETURN(
           options_.bump_revision,
           ParseNumber("snapshot restore: --bump-revision", bump_revision_, 1, INT64_MAX));
-      if (!mark_compacted_) {
-        return Invalid("snapshot restore: --bump-revision needs --mark-compacted");
-      }
+    }
+    if (keeps_history_ && (mark_compacted_ || !bump_revision_.empty())) {
+      return Invalid(
+          "snapshot restore: --keep-history excludes --bump-revision and --mark-compacted");
     }
     return absl::OkStatus();
   }
 
   Printed Run(const Context& context) override {
-    umask(umask(0) | 0007);  // as lockstepd does
+    MakeNewFilesPrivate();
     options_.inherits_owner = geteuid() == 0;
     const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), file_, options_);
     if (!restored.ok()) {
@@ -370,11 +416,15 @@ class SnapshotRestoreCommand final : public Command {
                       ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
                                         restored->revision.value, restored->keys, restored->leases)
                       : absl::StrFormat(
-                            "%s holds node %d of a new cluster: revision %d, %s, %s\n"
+                            "%s holds node %d of a new cluster: revision %d, %s, %s\n%s"
                             "start it with: lockstepd %s\n",
                             options_.data_dir.string(), options_.identity.node.value,
                             restored->revision.value, Counted(restored->keys, "key"),
-                            Counted(restored->leases, "lease"), start_flags_);
+                            Counted(restored->leases, "lease"),
+                            options_.awaits_skip()
+                                ? "its first leader will skip revisions, so that none is reused\n"
+                                : "",
+                            start_flags_);
     return printed;
   }
 
@@ -404,6 +454,7 @@ class SnapshotRestoreCommand final : public Command {
   std::optional<std::string> revision_;
   std::string bump_revision_;
   bool mark_compacted_ = false;
+  bool keeps_history_ = false;
 
   // Parse() sets these.
   RestoreOptions options_;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "core/kv/machine/revision_skip.h"
 #include "net/client/watcher.h"
 #include "server/node/base/text.h"
 #include "server/tools/ctl/import/copy_mark.h"
@@ -23,9 +24,6 @@ constexpr Duration kCheckEvery = Milliseconds(500);
 constexpr Duration kCopyLeasesEvery = Seconds(60);
 // The import fails if source and target still differ after this many consecutive passes.
 constexpr int kPassesMax = 8;
-// The target's revision starts this far above the source's, which keeps growing during the import. So
-// every revision that a client knows from the source is compacted in the target.
-constexpr std::int64_t kRevisionHeadroom = 1'000'000'000;
 
 // Starting, resuming, recovering and finishing are one operation: compare both sides and write the
 // difference. No record of progress is trusted, and success requires a comparison that finds nothing.
@@ -242,7 +240,13 @@ class Copier {
           "--prefix. Revisions may go backwards: clients must discard those of the source");
       return true;
     }
-    const std::int64_t revision = mark_.revision + kRevisionHeadroom;
+    // The source's revision keeps growing, and every one that its clients know must be compacted here.
+    net::Environment& environment = target_.environment();
+    const auto revision = static_cast<std::int64_t>(
+        kv::RevisionAfterSkip(
+            {std::min(static_cast<std::uint64_t>(mark_.revision), kv::kAdvanceRevisionMax.value)},
+            {.unix_time = environment.UnixTime(), .random = environment.RandomNumber()})
+            .value);
     const std::optional<net::Error> error =
         target_.AdvanceRevision({static_cast<std::uint64_t>(revision)}).error();
     advances_revision_ = !error || (error->kind != net::ErrorKind::kNotReady &&

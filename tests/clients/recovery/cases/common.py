@@ -40,7 +40,7 @@ def failing_disk(scene):
     """Restarts the member. Yields a function that stalls its log until the block ends."""
     member = scene.member
     member.stop()
-    log = f'member/wal/{0:016}-{0:016}.wal' if scene.is_etcd else 'log.db-entries'
+    log = f'member/wal/{0:016}-{0:016}.wal' if scene.is_etcd else 'member/lockstep/log.db-entries'
     member.start(*scene.flags, wrapper=SyscallFault(member, 'fdatasync', 'delay_exit=600000000:when=20+', log).wrapper)
     strace = member.proc_status('TracerPid')
     assert strace != 0  # kill(0) would hit our whole process group
