@@ -29,7 +29,8 @@ struct CreateWatch {
   bool with_previous = false;
   bool tells_progress = false;  // send periodic progress notifications while there are no events
   kv::Credentials credentials = {};
-  bool is_buffered = false;  // each response is converted whole, in three times its memory
+  bool is_buffered = false;     // each response is converted whole, in three times its memory
+  bool outlasts_fence = false;  // a standby needs the last revisions of its fenced source
 };
 struct CancelWatch {
   WatchId id = 0;
@@ -79,7 +80,7 @@ struct WatchCanceled {
   // The compacted revision, if compaction removed events that the watch had not sent. The watch's ID then stays in use
   // until the client cancels the watch too.
   Revision compacted;
-  // Set if the user has lost the permission to read the keys.
+  // Set if the user has lost the permission to read the keys, or the cluster is fenced.
   std::optional<kv::CommandError> denial = {};
 };
 

@@ -72,7 +72,11 @@ bool NeedsActiveCluster(const AwaitsRead& awaited, const kv::Standby& standby) {
   if (standby.is_seeding()) {
     return !is_own || !read.leases;
   }
-  return !is_own && !awaited.reserves_result && read.consistency != Consistency::kSerializable;
+  // A fenced cluster never catches up. Its successor compares keys at a given revision, which is not stale.
+  const bool serves_serializable = standby.state().mode != kv::ClusterMode::kFenced ||
+                                   (read.range && read.range->revision != Revision());
+  return !is_own && !awaited.reserves_result &&
+         (read.consistency != Consistency::kSerializable || !serves_serializable);
 }
 
 MemoryQueue::Lane LaneOf(const AwaitsRead& awaited) {

@@ -14,6 +14,7 @@ from typing import Any, Callable, Iterator
 
 from harness import MIB, REAL_ETCD, Background, Cluster, Member, rpc, run, wait
 from harness.process import Repeater
+from harness.standby import change_ports
 
 FILL_VALUE_BYTES = 4000
 LONG_SECONDS = 3600  # the limit for work that grows with the data
@@ -109,7 +110,8 @@ def switch(lockstep: Cluster, source: Cluster, target: Cluster, name: str) -> No
         new('Status')  # connects
         with Probe(old, prefix) as probe:
             probe.await_puts()
-            command = timed(lambda: standby(lockstep, 'switchover', f'--fence-timeout={STALL_SECONDS}s'))
+            command = timed(lambda: standby(lockstep, 'switchover', '--to=this' if target is lockstep else '--to=etcd',
+                                            f'--fence-timeout={STALL_SECONDS}s'))
             probe.client = new
             probe.await_puts()
         stored = {kv.key for kv in new('Range', key=prefix, range_end=prefix + b'\xff').kvs}
@@ -127,6 +129,7 @@ def measure_pause(options: argparse.Namespace) -> None:
             put_each(etcd, leases, has_leases=True)
             print(f'  follow: {timed(lambda: standby(lockstep, "follow", "--from", urls(etcd))):.1f} s')
             switch(lockstep, etcd, lockstep, 'Lockstep')
+            change_ports(etcd)
             standby(lockstep, 'replay', '--to', urls(etcd))
             switch(lockstep, lockstep, etcd, 'etcd')
 
@@ -196,13 +199,14 @@ def measure_replay(options: argparse.Namespace) -> None:
     with clusters(options.bin) as (etcd, lockstep):
         standby(lockstep, 'follow', '--from', urls(etcd))
         standby(lockstep, 'switchover')
+        change_ports(etcd)
         put_each(lockstep, options.revisions, options.value_bytes)
         first, last, began = newest_revision(etcd), newest_revision(lockstep), time.monotonic()
         standby(lockstep, 'replay', '--no-wait', '--to', urls(etcd))
         await_revision(etcd, last)
         elapsed = time.monotonic() - began
         print(f'  {last - first} revisions in {elapsed:.1f} s: {(last - first) / elapsed:.0f} revisions/s')
-        standby(lockstep, 'switchover', '--dry-run')  # compares all keys
+        standby(lockstep, 'switchover', '--to=etcd', '--dry-run')  # compares all keys
 
 
 def numbers(text: str) -> list[int]:

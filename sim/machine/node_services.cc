@@ -142,12 +142,11 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                    },
                .accepts_connections =
                    [this](const std::string& address, Duration timeout) {
-                     SimTransport transport(machine_.world.calls, process_,
-                                            Caller{.machine = machine_.number});
                      return absl::StatusCode::kUnimplemented ==
-                            transport
-                                .Call(address, "/lockstep.v0.Absent/Method", "",
-                                      {.deadline = process_.Now() + timeout})
+                            context_.remote_access({}, false)
+                                ->transport
+                                ->Call(address, "/lockstep.v0.Absent/Method", "",
+                                       {.deadline = process_.Now() + timeout})
                                 .status.code;
                    }},
       services_(&context_, {[this, delay = limits.thread_switch](std::function<void()> task) {

@@ -1,7 +1,6 @@
 """Moves the clients of HAProxy from three etcd members to Lockstep and back, for run_session.py --standby.
 
-HAProxy's configuration and the function `move` come from docs/operate/standby.md.
-PATH must have etcd, haproxy and socat.
+HAProxy's configuration comes from docs/operate/standby.md. PATH must have etcd and haproxy.
 """
 
 import collections
@@ -9,20 +8,20 @@ import contextlib
 import itertools
 import json
 import re
-import shlex
+import threading
 import time
 from typing import Any, Callable, Iterator
 
 from harness import REAL_ETCD, ROOT, Cluster, free_ports, run, wait
 from harness.process import Repeater
+from harness.standby import change_port, change_ports, urls
 from proxies import accepts
 from session import Child, Writer, expect, note
 
 PAGE = (ROOT / 'docs/operate/standby.md').read_text()
-PAGE_SOCKET = '/run/haproxy/admin.sock'
 WRITERS, WRITES_PER_SECOND = 5, 100
 SLOWDOWN = 10  # while a replay lags by more than a second of writes
-NOT_DONE = 4  # lockstepctl's exit code
+DONE, NOT_DONE, UNKNOWN, FINISHED_EARLIER = 0, 4, 5, 9  # lockstepctl's exit codes
 
 
 def from_page(pattern: str) -> str:
@@ -97,19 +96,18 @@ class Stores:
         flags = [f'--{prefix}watch-progress-notify-interval=5s']
         self.etcd = stack.enter_context(Cluster(programs, 3, REAL_ETCD, flags))
         self.etcd.start().leader()
-        self.etcd_urls = ','.join(member.client_url for member in self.etcd)
+        self.etcd_lock = threading.Lock()  # for restarts of etcd's members
         self.ctl = [f'{programs}/lockstepctl', f'--endpoints={addresses}']
-        self.socket = str(self.etcd.directory / 'admin.sock')
-        port, = free_ports(1)
-        self.address = f'127.0.0.1:{port}'
-        file = self.etcd.directory / 'haproxy.cfg'
-        file.write_text(self.configuration())
-        stack.callback(Child('haproxy', '-db', '-f', str(file)).stop)
-        wait('the port of HAProxy', lambda: accepts(port))
+        self.port, = free_ports(1)
+        self.address = f'127.0.0.1:{self.port}'
+        self.file = self.etcd.directory / 'haproxy.cfg'
+        self.file.write_text(self.configuration())
+        self.follow()  # first, since an empty cluster would pass the proxy's health check
+        self.proxy = self.start_proxy()
+        stack.callback(lambda: self.proxy.stop())
 
     def configuration(self) -> str:
-        text = from_page(r'^global$.*?(?=^```)').replace(PAGE_SOCKET, self.socket)
-        text, count = re.subn(r'bind :\d+', f'bind {self.address}', text)
+        text, count = re.subn(r'bind :\d+', f'bind {self.address}', from_page(r'^listen store$.*?(?=^```)'))
         expect(count, 1)
         for name, addresses in (('old', self.etcd.endpoints().split(',')), ('new', self.lockstep)):
             lines = ''.join(rf'server {name}{number} {address}\1\n' for number, address in enumerate(addresses, 1))
@@ -117,34 +115,32 @@ class Stores:
             expect(count, 1)
         return text
 
+    def start_proxy(self) -> Child:
+        proxy = Child('haproxy', '-q', '-db', '-f', str(self.file))
+        wait('the port of HAProxy', lambda: accepts(self.port))
+        return proxy
+
+    def restart_proxy(self) -> None:
+        self.proxy.process.kill()
+        self.proxy.process.wait()
+        self.proxy = self.start_proxy()
+
     def standby(self, *arguments: str) -> Any:
-        return json.loads(run(*self.ctl, '--json', 'standby', *arguments).stdout)
-
-    def connections(self, name: str) -> int:
-        """Counts HAProxy's connections to the servers `old` or `new`."""
-        rows = run('socat', '-', self.socket, stdin='show stat\n').stdout.splitlines()
-        return sum(int(row.split(',')[4]) for row in rows if row.startswith(f'store,{name}'))
-
-    def switch(self, source: str, target: str) -> None:
-        """Repeats a switchover that has not fenced anything, as when a replay lags on a busy machine."""
-        move = from_page(r'^move\(\) \{$.*?^\}$').replace('sudo ', '').replace(PAGE_SOCKET, shlex.quote(self.socket))
-        script = f'{move}\n{shlex.join(self.ctl)} standby switchover && move {source} {target}'
-
-        def attempt() -> bool:
-            result = run('bash', '-c', script, code=None)
-            assert result.returncode in (0, NOT_DONE), result
-            if result.returncode:
-                note(f'refused: {result.stderr.splitlines()[-1]}')
-            return result.returncode == 0
-        wait('a switchover', attempt, backoff=True)
-        expect(self.connections(source), 0)
-        wait('a connection to the other cluster', lambda: self.connections(target))
+        """Repeats the command until it has succeeded, as when a replay lags on a busy machine."""
+        def attempt() -> Any:
+            result = run(*self.ctl, '--json', 'standby', *arguments, code=None)
+            assert result.returncode in (DONE, NOT_DONE, UNKNOWN, FINISHED_EARLIER), result
+            if result.returncode in (NOT_DONE, UNKNOWN):
+                note(f'{arguments[0]}: {result.stdout.strip()[:300]}')
+                return None
+            return json.loads(result.stdout)
+        return wait(f'standby {arguments[0]}', attempt, backoff=True)
 
     def follow(self) -> None:
-        expect(self.standby('follow', '--from', self.etcd_urls)['mode'], 'following')
+        expect(self.standby('follow', '--from', urls(self.etcd))['mode'], 'following')
 
     def move_to_lockstep(self) -> None:
-        self.switch('old', 'new')
+        self.standby('switchover')
         expect(self.standby('status')['mode'], 'active')
 
     def stop_etcd(self) -> None:
@@ -154,12 +150,16 @@ class Stores:
             member.stop()
 
     def replay(self) -> None:
-        self.standby('replay', '--no-wait', '--to', self.etcd_urls)
-        self.etcd.start()
-        wait('the replay catches up', lambda: self.standby('status')['caught_up'], backoff=True)
+        with self.etcd_lock:
+            change_ports(self.etcd)
+        self.standby('replay', '--to', urls(self.etcd))
 
     def move_to_etcd(self) -> None:
-        self.switch('new', 'old')
+        self.standby('switchover', '--to', 'etcd')
+        with self.etcd_lock:
+            leader = self.etcd.leader()
+            for member in (*self.etcd.others(leader), leader):
+                change_port(member).wait_listening().cluster.leader()
         expect(self.standby('status')['mode'], 'fenced')
 
 

@@ -8,7 +8,7 @@ python_tests = {
   'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'safe backups',
     'scheduled backups', 'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'copies', 'discovery', 'disk faults', 'failures',
-    'full disk', 'idle', 'links', 'members', 'moved cluster', 'repair', 'restarts', 'snapshot', 'soak',
+    'full disk', 'idle', 'links', 'members', 'moved cluster', 'predecessor', 'repair', 'restarts', 'snapshot', 'soak',
     'stalled member', 'standby', 'standby etcd', 'two clusters', 'value files'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'causes', 'ctl', 'ctl cert', 'ctl import', 'ctl lock',
     'doctor', 'health', 'inspect', 'next steps', 'programs', 'text'],

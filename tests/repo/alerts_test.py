@@ -68,6 +68,7 @@ CASES = {
     'backup-failing': (['backup_failing=1'], ['backup_failing=0', 'backup_failing=1~0']),
     'standby-lagging': (['standby_lag_seconds=31'], ['standby_lag_seconds=30', 'standby_lag_seconds=31~0']),
     'standby-diverged': (['standby_diverged=1~0 | standby_diverged=1~0'], ['standby_diverged=0']),
+    'predecessor-unfenced': (['predecessors_unfenced=1'], ['predecessors_unfenced=0']),
     'switchover-unfinished': (['switchover_unfinished=1'], ['switchover_unfinished=0', 'switchover_unfinished=1~0']),
     'alarm-raised': (['alarms=1~0 | alarms=1~0'], ['alarms=0']),
     'other-cluster': (['other_cluster=1'], ['other_cluster=0']),

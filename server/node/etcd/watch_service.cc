@@ -52,6 +52,13 @@ std::string ReasonOf(const WatchRefused& refused) {
   return "";
 }
 
+bool IsOfFence(const WatchResponse& response) {
+  const auto* const canceled = std::get_if<WatchCanceled>(&response.said);
+  const auto* const refused = std::get_if<WatchRefused>(&response.said);
+  return (canceled != nullptr && canceled->denial == kv::CommandError::kNotActive) ||
+         (refused != nullptr && refused->denial == kv::CommandError::kNotActive);
+}
+
 // Returns null unless the response ends a watch that etcd would serve. Python's etcd3 ignores such a response, but
 // reports the end of the stream. The other libraries then resume their remaining watches.
 const char* CauseToEndStream(const WatchResponse& response) {
@@ -75,6 +82,9 @@ CreateWatch DecodeCreate(pb::WatchCreateRequest* request) {
   if (create.keys.key.empty()) {
     create.keys.key = kv::kNoEnd;  // also the smallest possible key
   }
+  // Only a standby asks for fragments of all keys.
+  create.outlasts_fence =
+      request->fragment() && create.keys.key == kv::kNoEnd && create.keys.end == kv::kNoEnd;
   for (const int filter : request->filters()) {
     create.without_puts |= filter == pb::WatchCreateRequest::NOPUT;
     create.without_deletes |= filter == pb::WatchCreateRequest::NODELETE;
@@ -228,6 +238,7 @@ class WatchService::Stream final : public rpc::Exchange {
   }
 
   void End(const char* cause) { client_.Finish(ToStatus(rpc::Resumable(cause))); }
+  void EndAtFence() { client_.Finish(ToStatus(Error(kv::CommandError::kNotActive))); }
 
  private:
   struct PendingCreate {
@@ -387,7 +398,8 @@ void WatchService::Dispatch(const std::vector<WatchResponse>& responses) {
   EventCache cache;
   for (const WatchResponse& response : responses) {
     if (Stream* const stream = streams_.Find(response.stream.value)) {
-      stream->OnResponse(response, &cache);
+      // Clients resume a watch after the end of its stream, but not after a cancellation.
+      IsOfFence(response) ? stream->EndAtFence() : stream->OnResponse(response, &cache);
     }
   }
   for (const WatchResponse& response : responses) {

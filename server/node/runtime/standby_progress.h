@@ -30,6 +30,8 @@ class StandbyProgress {
     std::uint64_t compared_keys = 0;
     bool is_comparing = false;
     std::uint64_t snapshot_bytes_left = 0;
+    // The problem of each predecessor that was checked, by its first URL; empty if it is fenced.
+    std::map<std::string, std::string> predecessors = {};
   };
 
   explicit StandbyProgress(net::Environment& environment) : monitor_(environment.NewMonitor()) {}

@@ -7,6 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/standby/codec.h"
+#include "server/node/standby/fence.h"
+#include "server/node/standby/predecessors.h"
 #include "server/node/standby/replicator.h"
 #include "server/node/standby/seed.h"
 
@@ -65,6 +67,26 @@ absl::Status CheckNoOtherFence(const RemoteState& source, std::uint64_t own) {
              : absl::FailedPreconditionError(
                    "the source has a CORRUPT alarm or a fence that is not this cluster's: another "
                    "standby may have taken over");
+}
+
+absl::Status CheckMayBeFenced(const Member& source, const Link& link) {
+  if (!source.can_be_fenced()) {
+    return absl::FailedPreconditionError(
+        "the source runs a release of Lockstep that cannot be fenced: upgrade it to 0.5 or later");
+  }
+  return source.is_native() ? absl::OkStatus() : CheckEtcdMayBeFenced(source, link.urls());
+}
+
+// Patroni takes a lower term under the same cluster ID for a stale member, and the terms of two clusters are unrelated.
+absl::Status EnsureOtherClusterId(const Local& local, LocalState* state) {
+  if (state->link.reports_origin() ||
+      state->link.cluster_id() != local.node().settings->cluster_id().value ||
+      state->cluster_version <= raft::kRulesOfRelease05) {
+    return absl::OkStatus();
+  }
+  Link link = state->link;
+  link.set_reports_origin(true);
+  return local.SetState(state, state->mode(), link);
 }
 
 absl::Status FinishUndo(const Member& source, LocalState* state) {
@@ -142,6 +164,7 @@ absl::StatusOr<Instant> Follower::Poll(const Member& source, Instant began) {
   }
   // A fenced source makes no revisions, so the lag would not show that another cluster makes them.
   LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
+  LOCKSTEP_RETURN_IF_ERROR(EnsureOtherClusterId(local, &state));
   LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
   if (local.node().Now() >= next_lease_poll_) {
     const Instant start = local.node().Now();
@@ -191,10 +214,6 @@ absl::Status Follower::CopyUsersIfChanged(const Member& source, const kv::AuthRo
 // Does all that is possible before the fence.
 absl::Status Follower::Prepare(Member& source, const LocalState& state) {
   const Local& local = source.local();
-  if (!source.can_be_fenced()) {
-    return absl::FailedPreconditionError(
-        "the source runs a release of Lockstep that cannot be fenced: upgrade it to 0.5 or later");
-  }
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, LiftOwnFences(source, state));
   LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
   if (is_copying_users_ || !HaveSameUsers(theirs.auth, state.auth)) {
@@ -204,6 +223,7 @@ absl::Status Follower::Prepare(Member& source, const LocalState& state) {
     return absl::OkStatus();  // the source may be fenced already
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckCompared());
+  LOCKSTEP_RETURN_IF_ERROR(CheckMayBeFenced(source, state.link));
   LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_));
   LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
   LOCKSTEP_RETURN_IF_ERROR(source.Refresh());
@@ -213,6 +233,11 @@ absl::Status Follower::Prepare(Member& source, const LocalState& state) {
                                  ", behind the source's revision ", source.revision().value));
   }
   return absl::OkStatus();
+}
+
+absl::Status Follower::CheckSwitchover(const Local& local) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const Member source, remote_.Connect(local));
+  return CheckMayBeFenced(source, remote_.link());
 }
 
 absl::Status Follower::Switchover(const Local& local, Duration fence_timeout) {
@@ -255,7 +280,7 @@ absl::Status Follower::Switchover(const Local& local, Duration fence_timeout) {
 
 absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
   const Local local = source.local();
-  LOCKSTEP_RETURN_IF_ERROR(source.SetFence(state.fence(), true));
+  LOCKSTEP_RETURN_IF_ERROR(RaiseFence(source, state.fence()));
   LOCKSTEP_RETURN_IF_ERROR(source.Refresh());
   progress_.Update([&](auto& progress) { progress.other_revision = source.revision(); });
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, source.State());
@@ -289,8 +314,18 @@ absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
     return absl::FailedPreconditionError("the standby has stopped following");
   }
   Link link = state.link;
+  for (Predecessor inherited : theirs.predecessors) {
+    if (inherited.origin() != state.origin && !inherited.urls().empty() &&
+        !inherited.fences().empty()) {
+      Remember(std::move(inherited), &link);
+    }
+  }
+  Predecessor predecessor = PredecessorOf(link, state.fence());
+  predecessor.set_revision(source.revision().value);
+  Remember(std::move(predecessor), &link);
   link.clear_urls();
   link.set_switchover(Link::FINISHED);
+  link.set_switched_at(source.revision().value);
   return local.SetState(&state, kv::ClusterMode::kActive, link, {.at_revision = source.revision()});
 }
 

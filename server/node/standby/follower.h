@@ -16,6 +16,7 @@ class Follower final : public Worker {
   Follower(const Local& local, const Link& link);
   ~Follower() override { is_stopping_ = true; }
 
+  absl::Status CheckSwitchover(const Local& local) override;
   absl::Status Switchover(const Local& local, Duration fence_timeout) override;
 
  private:

@@ -27,6 +27,23 @@ v1::StandbyStatus::Mode ModeOf(kv::ClusterMode mode, const Link& link) {
 
 }  // namespace
 
+Link NewLink(const Link& old, const Urls& urls) {
+  Link link;
+  *link.mutable_urls() = urls;
+  link.set_attempts(old.attempts());
+  link.set_last_fence(old.last_fence());
+  link.set_fence_owner(old.fence_owner());
+  *link.mutable_predecessors() = old.predecessors();
+  link.set_reports_origin(old.reports_origin());
+  return link;
+}
+
+Link LinkTo(const std::string& url) {
+  Link link;
+  link.add_urls(url);
+  return link;
+}
+
 absl::Status NotReady(const std::string& text) {
   absl::Status status = absl::UnavailableError(text);
   status.SetPayload(kNotReadyPayload, absl::Cord());
@@ -78,6 +95,21 @@ v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revisi
   v1::StandbyStatus status;
   status.set_mode(ModeOf(state.mode, link));
   status.set_revision(revision.value);
+  if (link.switchover() == Link::FINISHED) {
+    status.set_switched_at(link.switched_at());
+  }
+  if (state.mode == kv::ClusterMode::kActive) {
+    for (const v1::Predecessor& predecessor : link.predecessors()) {
+      v1::StandbyStatus::Predecessor& added = *status.add_predecessors();
+      *added.mutable_urls() = predecessor.urls();
+      added.set_is_etcd(predecessor.origin() == 0);
+      if (const auto checked = progress.predecessors.find(predecessor.urls(0));
+          checked != progress.predecessors.end()) {
+        added.set_is_fenced(checked->second.empty());
+        added.set_problem(checked->second);
+      }
+    }
+  }
   if (link.urls().empty()) {
     return status;
   }

@@ -18,12 +18,20 @@
 namespace lockstep::server::standby {
 
 using Link = v1::StandbyLink;
+using Urls = google::protobuf::RepeatedPtrField<std::string>;
+
+// Returns a link to `urls` that keeps what outlasts `old`.
+Link NewLink(const Link& old, const Urls& urls);
+// Returns a link to whichever cluster responds at `url`.
+Link LinkTo(const std::string& url);
 
 // The two clusters have different histories. Retries cannot help.
 inline absl::Status Diverged(const std::string& text) { return absl::AbortedError(text); }
 inline bool IsDiverged(const absl::Status& status) { return absl::IsAborted(status); }
 // The history that was asked for is compacted.
 inline bool IsCompacted(const absl::Status& status) { return absl::IsOutOfRange(status); }
+// The URL leads to this cluster.
+inline bool IsOwnCluster(const absl::Status& status) { return absl::IsAlreadyExists(status); }
 // An operator's request has had no effect, and the client should repeat it.
 absl::Status NotReady(const std::string& text);
 bool IsNotReady(const absl::Status& status);
@@ -44,6 +52,9 @@ inline std::uint64_t FenceOf(std::uint64_t origin, std::uint64_t attempt) {
   return (origin & ~kAttemptsMax) | attempt;
 }
 inline bool HaveSameOwner(std::uint64_t a, std::uint64_t b) { return (a ^ b) <= kAttemptsMax; }
+
+// The refusal of a fence that was in force at a Lockstep cluster before.
+inline constexpr char kFenceWasLifted[] = "the fence was lifted";
 
 // Whether the cluster repeats its revisions in etcd. It is fenced during its own switchover.
 bool IsReplaying(kv::ClusterMode mode, const Link& link);

@@ -5,6 +5,7 @@
 #include "core/kv/standby/codec.h"
 #include "server/node/base/protection.h"
 #include "server/node/runtime/unary_call.h"
+#include "server/node/standby/predecessors.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -60,6 +61,14 @@ absl::StatusOr<LocalState> Local::State() const {
   if (!state.link.ParseFromString(state.standby.link)) {
     return absl::InternalError("the stored link to the other cluster cannot be decoded");
   }
+  // Release 0.5 has not listed the target of its replay.
+  if (const Predecessor target = PredecessorOf(state.link, state.fence());
+      IsReplaying(state.mode(), state.link) && target.cluster_id() != 0 &&
+      std::ranges::none_of(state.link.predecessors(), [&target](const Predecessor& each) {
+        return AreSameCluster(each, target);
+      })) {
+    Remember(target, &state.link);
+  }
   return state;
 }
 
@@ -108,6 +117,12 @@ absl::Status Local::Await(const Promise<ReplyResult>& reply) const {
 absl::Status Local::Compact(Revision revision) const {
   const absl::Status status = Await(SubmitBody(kv::Compact{revision}));
   return IsCompacted(status) ? absl::OkStatus() : status;
+}
+
+absl::Status Local::RenewLease(LeaseId lease) const {
+  LOCKSTEP_ASSIGN_OR_RETURN(const ReplyResult reply, Take(SubmitBody(kv::RenewLease{lease})));
+  return HasError(reply, kv::CommandError::kLeaseNotFound) ? absl::OkStatus()
+                                                           : StatusOfReply(reply, *node_);
 }
 
 absl::StatusOr<ReadResult> Local::Read(lockstep::Read read) const {

@@ -87,6 +87,8 @@ class Local {
     return Await(Submit(std::move(command)));
   }
   absl::Status Compact(Revision revision) const;
+  // Also succeeds if the lease has ended.
+  absl::Status RenewLease(LeaseId lease) const;
 
   absl::StatusOr<ReadResult> Read(lockstep::Read read) const;
   absl::StatusOr<std::vector<ReadResult>> ReadAll(std::vector<lockstep::Read> reads) const;

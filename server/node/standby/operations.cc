@@ -1,8 +1,6 @@
 #include "server/node/standby/operations.h"
 
 #include <algorithm>
-#include <atomic>
-#include <memory>
 #include <string>
 #include <vector>
 
@@ -11,6 +9,8 @@
 #include "core/kv/machine/recovered_state.h"
 #include "core/kv/standby/codec.h"
 #include "server/node/datadir/recover.h"
+#include "server/node/standby/isolation.h"
+#include "server/node/standby/predecessors.h"
 #include "server/node/standby/protection_checks.h"
 #include "server/node/standby/remote.h"
 
@@ -23,16 +23,6 @@ using Mode = kv::ClusterMode;
 constexpr Duration kProbeTimeout = Seconds(4);
 
 absl::Status Refuse(const std::string& text) { return absl::FailedPreconditionError(text); }
-
-// Keeps what outlasts a link.
-Link NewLink(const LocalState& state, const v1::LinkRequest& request) {
-  Link link;
-  *link.mutable_urls() = request.urls();
-  link.set_attempts(state.link.attempts());
-  link.set_last_fence(state.link.last_fence());
-  link.set_fence_owner(state.link.fence_owner());
-  return link;
-}
 
 // Far beyond any log index, and unlikely to be near the source's own offset.
 std::uint64_t DrawNumberOffset(const Local& local) {
@@ -78,14 +68,20 @@ absl::Status CheckSource(const Member& source, const Link& link, const LocalStat
 }
 
 // etcd need not run yet.
-absl::Status CheckTarget(const Local& local, const Link& link) {
+absl::Status CheckTarget(const Local& local, const LocalState& state, const Link& link) {
   Remote remote(link);
-  absl::Status status = remote.Connect(local.Within(kProbeTimeout)).status();
+  const absl::StatusOr<Member> etcd = remote.Connect(local.Within(kProbeTimeout));
   if (remote.link().origin() != 0) {
     return Refuse(
         "the target is a Lockstep cluster: run 'lockstepctl standby follow' there instead");
   }
-  return absl::IsUnavailable(status) || absl::IsCancelled(status) ? absl::OkStatus() : status;
+  if (!etcd.ok()) {
+    return absl::IsUnavailable(etcd.status()) || absl::IsCancelled(etcd.status()) ? absl::OkStatus()
+                                                                                  : etcd.status();
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const Link next,
+                            WithReplayTarget(etcd->With(local), remote.link(), state.fence()));
+  return CheckIsolated(local, ReplayTargetOf(next));
 }
 
 // As after a recovery, a token of the source may have lost its permissions in a change that the standby lacks.
@@ -108,26 +104,29 @@ absl::Status RevokeJwts(const Local& local) {
       {.action = kv::StandbyCommand::Action::kSetAuth, .data = kv::EncodeUsersAndRoles(auth)});
 }
 
-// A refused login or certificate does not prove that the source is lost, so this asks for no more than a connection.
 absl::Status CheckSourceIsLost(const Local& local, const Link& link) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const Endpoints endpoints, EndpointsOf(link));
-  std::atomic<const std::string*> listening = nullptr;
-  std::vector<std::unique_ptr<net::Task>> probes;
-  probes.reserve(endpoints.addresses.size());
-  for (const std::string& address : endpoints.addresses) {
-    probes.push_back(local.node().environment->Spawn("standby-probe", [&] {
-      if (local.node().accepts_connections(address, kProbeTimeout)) {
-        listening = &address;
-      }
-    }));
-  }
-  probes.clear();
-  return listening == nullptr
+  const std::vector<std::string> listening = ListeningUrls(local, link.urls(), kProbeTimeout);
+  return listening.empty()
              ? absl::OkStatus()
-             : Refuse(
-                   absl::StrCat("the source responds at ", *listening.load(),
-                                ", so both clusters could accept writes: use 'lockstepctl standby "
-                                "switchover', or stop the source first. --force promotes anyway"));
+             : Refuse(absl::StrCat(
+                   "the source responds at ", listening.front(),
+                   ", and may accept writes that this cluster would lack: use 'lockstepctl standby "
+                   "switchover', or stop the source first. --force promotes anyway"));
+}
+
+// The fence is new, so that it overrides whatever the predecessors have done since the last one.
+Link LinkAfterPromotion(const LocalState& state) {
+  LocalState next = state;
+  next.link = NewLink(state.link, {});
+  next.link.set_attempts(std::min(state.link.attempts() + 1, kAttemptsMax));
+  if (state.is_standby()) {
+    Remember(PredecessorOf(state.link, next.fence()), &next.link);
+  }
+  for (Predecessor& predecessor : *next.link.mutable_predecessors()) {
+    AddFence(next.fence(), &predecessor);
+    predecessor.clear_revision();
+  }
+  return next.link;
 }
 
 absl::StatusOr<LocalState> LinearizableState(const Local& local) {
@@ -145,6 +144,7 @@ v1::SourceState SourceStateOf(const LocalState& state) {
   }
   source.set_auth_enabled(state.auth.is_enabled);
   source.set_auth_revision(state.auth.revision);
+  *source.mutable_predecessors() = state.link.predecessors();
   return source;
 }
 
@@ -152,7 +152,7 @@ v1::SourceState SourceStateOf(const LocalState& state) {
 
 absl::Status Follow(const Local& local, LocalState state, const v1::LinkRequest& request) {
   LOCKSTEP_RETURN_IF_ERROR(CheckMayFollow(state));
-  Remote remote(NewLink(state, request));
+  Remote remote(NewLink(state.link, request.urls()));
   LOCKSTEP_ASSIGN_OR_RETURN(const Member source, remote.Connect(local));
   Link link = remote.link();
   LOCKSTEP_RETURN_IF_ERROR(CheckSource(source, link, state));
@@ -177,8 +177,9 @@ absl::Status Replay(const Local& local, LocalState state, const v1::LinkRequest&
   if (state.mode() != Mode::kActive) {
     return Refuse("only a cluster that accepts writes can begin or stop a replay");
   }
-  const Link link = NewLink(state, request);
-  LOCKSTEP_RETURN_IF_ERROR(link.urls().empty() ? absl::OkStatus() : CheckTarget(local, link));
+  const Link link = NewLink(state.link, request.urls());
+  LOCKSTEP_RETURN_IF_ERROR(link.urls().empty() ? absl::OkStatus()
+                                               : CheckTarget(local, state, link));
   return local.SetState(&state, Mode::kActive, link);
 }
 
@@ -206,10 +207,44 @@ absl::Status Promote(const Local& local, LocalState state,
   const Revision last = state.revision;
   // Clients may have seen later revisions of the other cluster.
   const Revision next = kv::RevisionAfterSkip(last, SkipSourceOf(*local.node().environment));
-  LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, Mode::kActive, NewLink(state, {}),
+  LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, Mode::kActive, LinkAfterPromotion(state),
                                           {.at_revision = last, .compact_to = next}));
   local.node().log->Write(LogLevel::kWarning, "standby-promoted",
                           {{"last_revision", last}, {"revision", state.revision}});
+  return absl::OkStatus();
+}
+
+absl::Status Retire(const Local& local, LocalState state, const v1::RetireRequest& request) {
+  if (state.mode() != Mode::kActive) {
+    return Refuse("only a cluster that accepts writes can retire its predecessors");
+  }
+  Link link = state.link;
+  std::vector<std::string> retired;
+  for (const Predecessor& predecessor : state.link.predecessors()) {
+    if (IsReplaying(state.mode(), link) && AreSameCluster(predecessor, PredecessorOf(link, 0))) {
+      continue;
+    }
+    for (const std::string& url :
+         request.force() ? std::vector<std::string>()
+                         : ListeningUrls(local, AllUrlsOf(predecessor), kProbeTimeout)) {
+      if (!IsOwnCluster(Remote(LinkTo(url)).Connect(local).status())) {
+        return Refuse(absl::StrCat("the predecessor responds at ", QuoteKey(url),
+                                   ": stop it for good first. --force retires it anyway"));
+      }
+    }
+    Forget(predecessor, &link);
+    retired.push_back(predecessor.urls(0));
+  }
+  if (retired.empty()) {
+    return link.predecessors().empty()
+               ? absl::OkStatus()
+               : Refuse(
+                     "this cluster replays to its predecessor: run 'lockstepctl standby replay "
+                     "--stop' first");
+  }
+  LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, Mode::kActive, link));
+  local.node().log->Write(LogLevel::kWarning, "predecessor-retired",
+                          {{"other", absl::StrJoin(retired, ",")}});
   return absl::OkStatus();
 }
 
@@ -244,11 +279,11 @@ absl::StatusOr<v1::SourceState> Fence(const Local& local, const v1::FenceRequest
     if (request.lift()) {
       return SourceStateOf(state);
     }
-    return Refuse(is_late    ? "the fence was lifted"
+    return Refuse(is_late    ? kFenceWasLifted
                   : !is_free ? "the cluster is a standby, replays to etcd, or has another fence"
                              : "the cluster version is too low for a fence: upgrade all members");
   }
-  Link link = NewLink(state, {});
+  Link link = NewLink(state.link, {});
   link.set_last_fence(fence);
   LOCKSTEP_RETURN_IF_ERROR(
       local.SetState(&state, request.lift() ? Mode::kActive : Mode::kFenced, link));

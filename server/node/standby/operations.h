@@ -16,6 +16,8 @@ absl::Status Replay(const Local& local, LocalState state, const v1::LinkRequest&
 absl::Status Promote(const Local& local, LocalState state,
                      const v1::PromoteStandbyRequest& request);
 
+absl::Status Retire(const Local& local, LocalState state, const v1::RetireRequest& request);
+
 // These two work on any member.
 absl::StatusOr<v1::SourceState> Describe(const Local& local,
                                          const v1::DescribeSourceRequest& request);

@@ -68,10 +68,17 @@ absl::Status Member::Invoke(std::string_view method, const google::protobuf::Mes
   return error ? ToStatus(*error) : absl::OkStatus();
 }
 
+absl::StatusOr<pb::StatusResponse> Member::EtcdStatus() const {
+  return Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(),
+                                  kRefreshTimeout);
+}
+
+absl::StatusOr<pb::MemberListResponse> Member::EtcdMembers() const {
+  return Call<pb::MemberListResponse>("/etcdserverpb.Cluster/MemberList", pb::MemberListRequest());
+}
+
 absl::Status Member::Identify(Link* link) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto status,
-                            Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status",
-                                                     pb::StatusRequest(), kRefreshTimeout));
+  LOCKSTEP_ASSIGN_OR_RETURN(const pb::StatusResponse status, EtcdStatus());
   const auto native =
       Call<v1::StatusResponse>("/lockstep.v1.Cluster/Status", v1::StatusRequest(), kRefreshTimeout);
   if (!native.ok() && !absl::IsUnimplemented(native.status())) {
@@ -83,7 +90,7 @@ absl::Status Member::Identify(Link* link) {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const LocalState own, local_.State());
   if (native.ok() && native->origin() == own.origin) {
-    return absl::FailedPreconditionError(absl::StrCat(address_, " belongs to this cluster itself"));
+    return absl::AlreadyExistsError(absl::StrCat(address_, " belongs to this cluster itself"));
   }
   cluster_id_ = status.header().cluster_id();
   origin_ = native.ok() ? native->origin() : 0;
@@ -150,20 +157,27 @@ absl::StatusOr<kv::AuthRow> Member::AuthState() const {
   return kv::AuthRow{.is_enabled = false, .revision = 0};  // unknown
 }
 
+absl::StatusOr<std::vector<std::uint64_t>> Member::Alarms(pb::AlarmType type) const {
+  pb::AlarmRequest request;
+  request.set_alarm(type);
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto alarms, Call<pb::AlarmResponse>(kAlarmMethod, request));
+  std::vector<std::uint64_t> members;
+  for (const pb::AlarmMember& alarm : alarms.alarms()) {
+    members.push_back(alarm.memberid());
+  }
+  return members;
+}
+
 absl::StatusOr<RemoteState> Member::State() const {
   if (is_native_) {
     LOCKSTEP_ASSIGN_OR_RETURN(const v1::SourceState state, Describe(false, kCallTimeout));
     return RemoteState{.is_standby = state.is_standby(),
                        .fences = {state.fences().begin(), state.fences().end()},
-                       .auth = {state.auth_enabled(), state.auth_revision()}};
+                       .auth = {state.auth_enabled(), state.auth_revision()},
+                       .predecessors = {state.predecessors().begin(), state.predecessors().end()}};
   }
   RemoteState state;
-  pb::AlarmRequest request;
-  request.set_alarm(pb::CORRUPT);
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto alarms, Call<pb::AlarmResponse>(kAlarmMethod, request));
-  for (const pb::AlarmMember& alarm : alarms.alarms()) {
-    state.fences.push_back(alarm.memberid());
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(state.fences, Alarms(pb::CORRUPT));
   LOCKSTEP_ASSIGN_OR_RETURN(state.auth, AuthState());
   return state;
 }
@@ -364,7 +378,8 @@ absl::StatusOr<Member> Remote::Connect(const Local& local) {
       return member;
     }
     LOCKSTEP_RETURN_IF_ERROR(local.CheckCanceled());
-    if (absl::IsPermissionDenied(status) || absl::IsFailedPrecondition(status)) {
+    if (absl::IsPermissionDenied(status) || absl::IsFailedPrecondition(status) ||
+        IsOwnCluster(status)) {
       Abandon();  // the other members would respond alike
       return status;
     }
@@ -377,6 +392,24 @@ absl::StatusOr<Member> Remote::Connect(const Local& local) {
 void Remote::Abandon() {
   ++current_;
   caller_ = nullptr;
+}
+
+std::vector<std::string> ListeningUrls(const Local& local, const Urls& urls, Duration timeout) {
+  std::vector<std::string> listening(urls.begin(), urls.end());
+  std::vector<std::unique_ptr<net::Task>> probes;
+  probes.reserve(listening.size());
+  for (std::string& url : listening) {
+    probes.push_back(local.node().environment->Spawn("standby-probe", [&local, &url, timeout] {
+      const absl::StatusOr<Endpoints> endpoint = EndpointsOf(LinkTo(url));
+      if (!endpoint.ok() ||
+          !local.node().accepts_connections(endpoint->addresses.front(), timeout)) {
+        url.clear();
+      }
+    }));
+  }
+  probes.clear();
+  std::erase(listening, "");
+  return listening;
 }
 
 }  // namespace lockstep::server::standby

@@ -34,6 +34,7 @@ struct RemoteState {
   bool is_standby = false;
   std::vector<std::uint64_t> fences;
   kv::AuthRow auth;
+  std::vector<v1::Predecessor> predecessors = {};
 };
 
 // Errors name the address. Besides IsCompacted(), they are:
@@ -73,9 +74,14 @@ class Member {
   absl::StatusOr<LeaseTtls> Leases(const LeaseTtls& known) const;
   absl::StatusOr<std::vector<LeaseId>> LeaseIds() const;
 
-  // These two ask by etcd's API. The second omits the leases that have ended, and a fenced Lockstep cluster refuses it.
+  // These use etcd's API.
   absl::StatusOr<kv::AuthRow> AuthState() const;
+  // Omits the leases that have ended. A fenced Lockstep cluster refuses it.
   absl::StatusOr<LeaseTtls> TimesToLive(const std::vector<LeaseId>& ids) const;
+  // Returns the member IDs of the alarms.
+  absl::StatusOr<std::vector<std::uint64_t>> Alarms(pb::AlarmType type) const;
+  absl::StatusOr<pb::StatusResponse> EtcdStatus() const;
+  absl::StatusOr<pb::MemberListResponse> EtcdMembers() const;
 
   absl::Status SetFence(std::uint64_t fence, bool is_raised) const;
   // Returns the compacted revision if it is above `known`, and otherwise `known`. REQUIRES: known <= revision().
@@ -147,6 +153,9 @@ class Remote {
   std::size_t current_ = 0;
   std::shared_ptr<net::Caller> caller_;
 };
+
+// Returns those of `urls` that accept a connection. A refused login or certificate does not show that a cluster is gone.
+std::vector<std::string> ListeningUrls(const Local& local, const Urls& urls, Duration timeout);
 
 }  // namespace lockstep::server::standby
 

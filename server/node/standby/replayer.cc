@@ -6,6 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/standby/etcd_leases.h"
 #include "server/node/standby/etcd_users.h"
+#include "server/node/standby/fence.h"
+#include "server/node/standby/isolation.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -68,10 +70,12 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
   if (!IsReplaying(state.mode(), state.link)) {
     return absl::CancelledError("the replay has ended");
   }
+  // First, so that an unrelated etcd never becomes a predecessor.
   LOCKSTEP_RETURN_IF_ERROR(CheckHistory(etcd, state));
-  if (state.link.cluster_id() == 0) {
-    Link link = state.link;
-    link.set_cluster_id(remote_.link().cluster_id());
+  Link link = state.link;
+  link.set_cluster_id(remote_.link().cluster_id());
+  LOCKSTEP_ASSIGN_OR_RETURN(link, WithReplayTarget(etcd, link, state.fence()));
+  if (link.SerializeAsString() != state.standby.link) {
     LOCKSTEP_RETURN_IF_ERROR(local.SetState(&state, state.mode(), link));
   }
   if (renewer_ == nullptr) {
@@ -80,11 +84,17 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
   }
   // A lease that has expired behind the fence would end as soon as that is lifted.
   LOCKSTEP_RETURN_IF_ERROR(EtcdLeaseRenewer().RenewDue(etcd));
-  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, LiftOwnFences(etcd, state));
-  if (!theirs.fences.empty()) {
-    return absl::FailedPreconditionError(
-        "etcd has a CORRUPT alarm that is not this cluster's fence");
+  LOCKSTEP_RETURN_IF_ERROR(CheckIsolated(local, ReplayTargetOf(link)));
+  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, etcd.State());
+  for (const std::uint64_t fence : theirs.fences) {
+    if (!IsOfLineage(ReplayTargetOf(link), fence)) {
+      return absl::FailedPreconditionError(
+          "etcd has a CORRUPT alarm that is not this cluster's fence");
+    }
+    LOCKSTEP_RETURN_IF_ERROR(etcd.SetFence(fence, false));
   }
+  their_auth_ = theirs.auth;
+  compared_auth_.reset();
   LOCKSTEP_ASSIGN_OR_RETURN(leases_, etcd.Leases({}));
   if (replayed_ != Revision() && replayed_ != etcd.revision()) {
     ForgetComparison();  // the new revisions may be a client's
@@ -92,6 +102,16 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
   replayed_ = etcd.revision();
   etcd_ = etcd;
   return etcd;
+}
+
+// Keys that are protected here must not reach an etcd whose users differ.
+absl::Status Replayer::CheckUsers(const Member& etcd) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const LocalState state, etcd.local().State());
+  if (const std::pair both(their_auth_, state.auth); compared_auth_ != both) {
+    LOCKSTEP_RETURN_IF_ERROR(CheckEtcdUsers(etcd, their_auth_, state.auth));
+    compared_auth_ = both;
+  }
+  return absl::OkStatus();
 }
 
 void Replayer::RenewUntilStopped(Remote remote) {
@@ -120,6 +140,11 @@ absl::StatusOr<Instant> Replayer::Poll(const Local& local) {
       if (etcd.revision() != replayed_) {
         return absl::UnavailableError("etcd has made a revision of its own");
       }
+      LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, etcd.State());
+      if (!theirs.fences.empty()) {
+        return absl::UnavailableError("etcd is fenced");
+      }
+      their_auth_ = theirs.auth;
       LOCKSTEP_RETURN_IF_ERROR(CopyLeases(etcd));
       LOCKSTEP_RETURN_IF_ERROR(CopyCompaction(etcd));
       MeasureLag(began, revision, replayed_);
@@ -136,6 +161,7 @@ absl::StatusOr<Instant> Replayer::Poll(const Local& local) {
 }
 
 absl::Status Replayer::ReplayUpTo(const Member& etcd, Revision revision, Instant deadline) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckUsers(etcd));  // as of `revision` or later
   HistoryReader history(etcd.local(), replayed_.Next(), revision);
   while (replayed_ < revision && etcd.local().node().Now() < deadline) {
     const Revision next = replayed_.Next();
@@ -145,7 +171,7 @@ absl::Status Replayer::ReplayUpTo(const Member& etcd, Revision revision, Instant
                                    ", which etcd lacks", kRestoreEtcd));
     }
     const absl::StatusOr<Revision> reached = Replay(etcd, changes);
-    if (absl::IsInvalidArgument(reached.status())) {
+    if (absl::IsInvalidArgument(reached.status()) && !IsCorruptAlarm(reached.status())) {
       return absl::FailedPreconditionError(
           absl::StrCat("etcd cannot take revision ", next.value, " (changes: ", changes.size(),
                        "; ", reached.status().message(),
@@ -244,9 +270,18 @@ absl::StatusOr<std::size_t> Replayer::AddDeletes(const Member& etcd,
   // Beyond twice the limit, no search is worthwhile: only an etcd with a higher one will take the revision.
   if (changes.size() > kEtcdOperationsMax &&
       std::cmp_less(request->success_size(), 2 * kEtcdOperationsMax)) {
+    // etcd refuses a put inside a deleted range.
+    const std::string* next_put = nullptr;
+    for (const KeyChange& change : changes) {
+      if (change.version != 0 && change.key > changes[first].key &&
+          (next_put == nullptr || change.key < *next_put)) {
+        next_put = &change.key;
+      }
+    }
     std::size_t last = first;
     while (last + 1 < changes.size() && changes[last + 1].version == 0 &&
-           changes[last + 1].key > changes[last].key) {
+           changes[last + 1].key > changes[last].key &&
+           (next_put == nullptr || changes[last + 1].key < *next_put)) {
       ++last;
     }
     // A binary search for the longest range that has no other key. It tries the whole run first.
@@ -299,8 +334,7 @@ absl::Status Replayer::CopyCompaction(const Member& etcd) {
 absl::Status Replayer::Prepare(const Local& local) {
   LOCKSTEP_ASSIGN_OR_RETURN(const Member etcd, Connect(local));
   LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.SettledState());
-  LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, etcd.State());
-  LOCKSTEP_RETURN_IF_ERROR(CheckEtcdUsers(etcd, theirs.auth, state.auth));
+  LOCKSTEP_ASSIGN_OR_RETURN(their_auth_, etcd.AuthState());
   if (state.mode() == kv::ClusterMode::kFenced) {
     return absl::OkStatus();
   }
@@ -317,13 +351,10 @@ absl::Status Replayer::Prepare(const Local& local) {
   Link link = state.link;
   link.set_switchover(Link::BEGUN);
   link.set_last_fence(state.fence());  // no standby can lift it
-  const kv::AuthRow checked = state.auth;
   const absl::Status fenced = local.SetState(&state, kv::ClusterMode::kFenced, link);
-  if (!fenced.ok()) {
-    return absl::UnknownError(absl::StrCat("the switchover was interrupted: ", fenced.message()));
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(state, local.State());
-  return state.auth == checked ? absl::OkStatus() : CheckEtcdUsers(etcd, theirs.auth, state.auth);
+  return fenced.ok() ? fenced
+                     : absl::UnknownError(
+                           absl::StrCat("the switchover was interrupted: ", fenced.message()));
 }
 
 absl::Status Replayer::HandOver(const Local& local) {
@@ -344,10 +375,21 @@ absl::Status Replayer::HandOver(const Local& local) {
   if (etcd.revision() != state.revision || ids.size() != leases_.size()) {
     return absl::UnavailableError("etcd has changed on its own");
   }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_fenced, EtcdRefusesWrites(etcd));
+  if (is_fenced) {
+    return absl::UnavailableError("etcd is fenced");
+  }
   Link link = state.link;
   link.clear_urls();
   link.set_switchover(Link::FINISHED);
+  link.set_switched_at(state.revision.value);
   return local.SetState(&state, kv::ClusterMode::kFenced, link);
+}
+
+absl::Status Replayer::CheckSwitchover(const Local& local) {
+  etcd_.reset();
+  LOCKSTEP_ASSIGN_OR_RETURN(const Member etcd, Connect(local));
+  return CheckUsers(etcd);
 }
 
 absl::Status Replayer::Switchover(const Local& local, Duration fence_timeout) {

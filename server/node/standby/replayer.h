@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -20,6 +21,7 @@ class Replayer final : public Worker {
   Replayer(const Local& local, const Link& link);
   ~Replayer() override { is_stopping_ = true; }
 
+  absl::Status CheckSwitchover(const Local& local) override;
   absl::Status Switchover(const Local& local, Duration fence_timeout) override;
 
  private:
@@ -27,6 +29,7 @@ class Replayer final : public Worker {
   // Connects, unless etcd_ is set. An error of any of the following methods must reset that.
   absl::StatusOr<Member> Connect(const Local& local);
   absl::Status CheckHistory(const Member& etcd, const LocalState& state) const;
+  absl::Status CheckUsers(const Member& etcd);
   void RenewUntilStopped(Remote remote);
   // Replays up to `revision`, or until `deadline` has passed.
   absl::Status ReplayUpTo(const Member& etcd, Revision revision, Instant deadline);
@@ -46,6 +49,9 @@ class Replayer final : public Worker {
   std::optional<Member> etcd_;
   Revision replayed_;  // etcd's revision, while etcd_ is set
   LeaseTtls leases_;   // etcd's, likewise
+  kv::AuthRow their_auth_;
+  // The states of etcd and of this cluster in which their users were found equal.
+  std::optional<std::pair<kv::AuthRow, kv::AuthRow>> compared_auth_;
   Revision compacted_;
   Instant next_upkeep_;
   Duration idle_pause_;

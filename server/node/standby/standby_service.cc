@@ -89,6 +89,7 @@ Rpc StandbyService::OperatorRpc(const char* path, Operation operation) {
     LOCKSTEP_RETURN_IF_ERROR(UpdateWorker());
     LOCKSTEP_RETURN_IF_ERROR(operation(local, state, request));
     LOCKSTEP_ASSIGN_OR_RETURN(state, local.State());
+    UpdateGuards(local, state);  // so that the response has no result of an earlier one
     return std::make_unique<v1::StandbyStatus>(
         DescribeStandby(state.standby, state.revision, local.progress().Get(), node_.Now()));
   };
@@ -130,11 +131,13 @@ RpcTable StandbyService::Rpcs() {
       OperatorRpc<v1::LinkRequest>("/lockstep.v1.Standby/Replay", without_worker(&Replay)),
       OperatorRpc<v1::PromoteStandbyRequest>("/lockstep.v1.Standby/Promote",
                                              without_worker(&Promote)),
+      OperatorRpc<v1::RetireRequest>("/lockstep.v1.Standby/Retire", &Retire),
       OperatorRpc<Empty>("/lockstep.v1.Standby/Compare",
-                         [this](const Local&, const LocalState& state, const Empty&) {
+                         [this](const Local& local, const LocalState& state, const Empty&) {
                            if (worker_ == nullptr) {
                              return state.link.urls().empty() ? NoLink() : HasDiverged(state.link);
                            }
+                           LOCKSTEP_RETURN_IF_ERROR(worker_->CheckSwitchover(local));
                            worker_->CompareNow();
                            return absl::OkStatus();
                          }),
@@ -185,6 +188,7 @@ void StandbyService::Stop() {
   is_stopping_ = true;
   task_.reset();
   worker_.reset();
+  guards_.clear();
   while (std::optional<Waiting> waiting = TakeWaiting()) {
     FailCall(waiting->call, Unserved::kStopping);
   }
@@ -265,11 +269,25 @@ void StandbyService::Serve(Waiting waiting) {
   });
 }
 
+void StandbyService::UpdateGuards(const Local& local, const LocalState& state) {
+  if (std::exchange(guarded_version_, state.standby.version) == state.standby.version) {
+    return;
+  }
+  guards_.clear();
+  if (state.mode() == kv::ClusterMode::kActive) {
+    for (const Predecessor& predecessor : state.link.predecessors()) {
+      guards_.push_back(std::make_unique<Guard>(local, state, predecessor));
+    }
+  }
+}
+
 absl::Status StandbyService::UpdateWorker() {
   const std::uint64_t changes = node_.dispatcher->standby_changes().count();
   const Term term = node_.dispatcher->standby_term();
   if (std::exchange(worker_term_, term) != term) {
     worker_.reset();
+    guards_.clear();
+    guarded_version_ = 0;
   } else if (changes_seen_ == changes) {
     return absl::OkStatus();
   }
@@ -280,6 +298,7 @@ absl::Status StandbyService::UpdateWorker() {
     if (worker_ == nullptr && !state.link.urls().empty()) {
       LOCKSTEP_ASSIGN_OR_RETURN(state, local.SettledState());
     }
+    UpdateGuards(local, state);
     if (state.link.urls().empty() || !state.link.divergence().empty()) {
       worker_.reset();
     } else if (worker_ == nullptr && state.is_standby()) {

@@ -1,6 +1,6 @@
-// Serves lockstep.v1.Standby, and runs the Worker while this member leads a cluster that has a link.
+// Serves lockstep.v1.Standby, and runs the Worker and the Guards while this member leads.
 //
-// One task does both, so that no operator's request overlaps a poll or another request.
+// One task serves and runs the Worker, so that no operator's request overlaps a poll or another request.
 
 #ifndef LOCKSTEP_SERVER_NODE_STANDBY_STANDBY_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_STANDBY_STANDBY_SERVICE_H_
@@ -11,10 +11,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "server/node/runtime/polling_task.h"
 #include "server/node/runtime/unary_call.h"
+#include "server/node/standby/guard.h"
 #include "server/node/standby/worker.h"
 
 namespace lockstep::server::standby {
@@ -50,8 +52,9 @@ class StandbyService {
 
   Instant Poll();
   void Serve(Waiting waiting);
-  // Starts, replaces or stops the worker, as the term and the state require.
+  // Starts, replaces or stops the worker and the guards, as the term and the state require.
   absl::Status UpdateWorker();
+  void UpdateGuards(const Local& local, const LocalState& state);
   Local LocalOf(Term term) const;
   absl::Status Switchover(const Local& local, const LocalState& state, Duration fence_timeout);
 
@@ -67,6 +70,8 @@ class StandbyService {
       changes_seen_;  // the count of standby_changes() that worker_ reflects
   Term worker_term_;
   std::unique_ptr<Worker> worker_;
+  std::uint64_t guarded_version_ = 0;  // of the standby state
+  std::vector<std::unique_ptr<Guard>> guards_;
   std::optional<PollingTask> task_;
 };
 

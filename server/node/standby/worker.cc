@@ -13,11 +13,13 @@ constexpr std::size_t kSamplesMax = 1024;
 }  // namespace
 
 Worker::Worker(const Local& local, const Link& link) : progress_(local.progress()), remote_(link) {
-  progress_.Update([now = local.node().Now()](auto& progress) { progress = {.began = now}; });
+  progress_.Update([now = local.node().Now()](auto& progress) {
+    progress = {.began = now, .predecessors = progress.predecessors};
+  });
 }
 
 Worker::~Worker() {
-  progress_.Update([](auto& progress) { progress = {}; });
+  progress_.Update([](auto& progress) { progress = {.predecessors = progress.predecessors}; });
 }
 
 Instant Worker::Step(const Local& local) {

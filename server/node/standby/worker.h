@@ -25,6 +25,8 @@ class Worker {
   Instant Step(const Local& local);
   // Restarts the comparison of all keys, at full speed.
   void CompareNow();
+  // Fails if a switchover would be refused for a reason that no poll reports.
+  virtual absl::Status CheckSwitchover(const Local& local) = 0;
   // Makes the other side active. On an error, the text says which cluster accepts writes.
   virtual absl::Status Switchover(const Local& local, Duration fence_timeout) = 0;
 

@@ -237,6 +237,12 @@ groups:
         annotations:
           summary: '{{ $labels.job }} differs from the cluster that it follows or replays to, and copies nothing.'
           next_step: Run 'lockstepctl standby status', which names the difference.
+      - alert: LockstepPredecessorUnfenced
+        expr: max by (job, namespace) (lockstep_predecessors_unfenced) > 0
+        labels: {severity: critical, finding: predecessor-unfenced}
+        annotations:
+          summary: The cluster from which {{ $labels.job }} has taken over may accept writes too.
+          next_step: Run 'lockstepctl standby status'. If that cluster is gone for good, run 'lockstepctl standby retire'.
       - alert: LockstepSwitchoverUnfinished
         expr: max by (job, namespace) (lockstep_switchover_unfinished) == 1
         for: 1m

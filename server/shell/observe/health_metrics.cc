@@ -133,6 +133,11 @@ void AddStandby(const v1::StandbyStatus& standby, Scrape& scrape) {
   scrape.Gauge("lockstep_switchover_unfinished",
                "1 if a switchover has begun, and is neither finished nor undone.",
                standby.switching());
+  scrape.Gauge("lockstep_predecessors_unfenced",
+               "On the leader, the predecessors that may accept writes, or have accepted some.",
+               std::ranges::count_if(standby.predecessors(), [](const Standby::Predecessor& each) {
+                 return !each.problem().empty();
+               }));
   scrape.Gauge("lockstep_standby_diverged",
                "1 if the cluster is known to differ from the one that it follows or replays to.",
                !standby.divergence().empty());

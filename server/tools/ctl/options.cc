@@ -41,6 +41,7 @@ constexpr char kFooter[] =
     "  7  doctor: warnings only\n"
     "  8  doctor: critical findings; status: a node has no leader, is fenced, has the alarm "
     "CORRUPT, or has another cluster's data\n"
+    "  9  standby switchover: it had finished earlier, and nothing has moved\n"
     "lock and elect exit with the status of their command.\n";
 
 absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text) {

@@ -106,12 +106,13 @@ class RemoteTransport final : public net::StreamingTransport {
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
     const bool is_absent = behavior_.etcd_compacted && method.starts_with("/lockstep.");
-    return transport_->Call(address, is_absent ? "/lockstep.v0.Absent/Method" : method, request,
-                            parameters);
+    return transport_->Call(behavior_.route(address),
+                            is_absent ? "/lockstep.v0.Absent/Method" : method, request, parameters);
   }
   std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
                                         const net::CallParameters& parameters) override {
-    std::unique_ptr<net::CallStream> stream = transport_->Open(address, method, parameters);
+    std::unique_ptr<net::CallStream> stream =
+        transport_->Open(behavior_.route(address), method, parameters);
     if (method.ends_with("/Watch") && behavior_.etcd_compacted) {
       stream = std::make_unique<OldEtcdWatch>(std::move(stream), behavior_.etcd_compacted);
     }

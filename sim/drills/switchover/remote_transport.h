@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "core/types.h"
 #include "net/environment.h"
@@ -18,6 +19,8 @@ struct RemoteBehavior {
   std::function<Revision()> etcd_compacted;
   // The responses of a watch arrive this much later, so other calls overtake them.
   Duration watch_delay;
+  // Returns the address that a connection to the given one really reaches.
+  std::function<std::string(const std::string&)> route;
 };
 
 // `environment` must outlive the result.

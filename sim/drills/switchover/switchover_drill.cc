@@ -89,9 +89,9 @@ class SwitchoverDrill {
     }
   }
 
-  v1::LinkRequest LinkTo(Site site) {
+  static v1::LinkRequest LinkTo(const std::vector<std::string>& addresses) {
     v1::LinkRequest request;
-    for (const std::string& address : clusters_.Addresses(site)) {
+    for (const std::string& address : addresses) {
       request.add_urls("http://" + address);
     }
     return request;
@@ -116,7 +116,7 @@ class SwitchoverDrill {
   void Follow(Site standby) {
     clusters_.Note("cluster ", standby, " follows");
     BeginSomeFaults();
-    const v1::LinkRequest request = LinkTo(1 - standby);
+    const v1::LinkRequest request = LinkTo(clusters_.Addresses(1 - standby));
     bool follows = false;
     while (clusters_.has_faults()) {
       follows = follows || Command(standby, "Follow", request).ok();
@@ -239,8 +239,12 @@ class SwitchoverDrill {
         clusters_.Newest(0)->replica().machine().revision();
     const bool has_same_users = clusters_.Newest(1)->replica().machine().auth().state() ==
                                 clusters_.Newest(0)->replica().machine().auth().state();
-    Require("`replay` must succeed", [&] { return Command(1, "Replay", LinkTo(0)).ok(); });
-    Require("the replay must catch up", [&] { return HasCaughtUp(1, !has_history); });
+    const v1::LinkRequest request = LinkTo(clusters_.MoveToOtherPorts(0));
+    Require("`replay` must succeed", [&] { return Command(1, "Replay", request).ok(); });
+    Require("the replay must catch up, or pause for the users", [&] {
+      return HasCaughtUp(1, !has_history) || (!has_same_users && last_.ok() &&
+                                              absl::StrContains(last_->error(), "users and roles"));
+    });
     if (!has_history || !has_same_users) {
       clusters_.Note("etcd cannot take over");
       if (TrySwitchover(1, 0) && !has_history) {
@@ -254,6 +258,7 @@ class SwitchoverDrill {
     } else if (!SwitchOver(/*at=*/1, /*to=*/0)) {
       clusters_.Note("the replay has diverged");
       Undo(1, 0);
+      RequireFenced(0);
     }
   }
 
@@ -287,6 +292,18 @@ class SwitchoverDrill {
                      ", but its source had reached ", clusters_.ledger().last().value);
     }
     clusters_.RunFor(Seconds(1));  // for the watcher
+    clusters_.Note("the source returns");
+    clusters_.ledger().Ignore(0, true);
+    clusters_.Separate(false);
+    clusters_.StartAll(0);
+    RequireFenced(0);
+  }
+
+  void RequireFenced(Site site) {
+    Require("the predecessor must be fenced", [&] {
+      const SimNode* const node = clusters_.Newest(site);
+      return node != nullptr && !node->replica().machine().LetsLeasesExpire();
+    });
   }
 
   // Returns the revision of the last one.

@@ -44,7 +44,12 @@ TwoClusters::TwoClusters(const Shape& shape, const Plan& plan, Random random)
       flags.core.slice_units = static_cast<std::uint64_t>(Pick(random_, {8, 1024}));
       flags.core.checkpoint_entries = static_cast<std::uint64_t>(Pick(random_, {20, 300}));
       flags.core.raft.entries_retained = static_cast<std::uint64_t>(Pick(random_, {10, 1000}));
-      RemoteBehavior remote{.etcd_compacted = nullptr, .watch_delay = shape_.watch_delay};
+      RemoteBehavior remote{.etcd_compacted = nullptr,
+                            .watch_delay = shape_.watch_delay,
+                            .route = [this](const std::string& address) {
+                              const auto moved = routes_.find(address);
+                              return moved == routes_.end() ? address : moved->second;
+                            }};
       // Two Lockstep clusters keep one name, and so have the same cluster ID.
       if (shape_.has_etcd && site == 0) {
         flags.cluster_name = "etcd";
@@ -83,6 +88,16 @@ std::vector<std::string> TwoClusters::Addresses(Site site) {
     addresses.push_back(node->addresses().client.ToString());
   }
   return addresses;
+}
+
+std::vector<std::string> TwoClusters::MoveToOtherPorts(Site site) {
+  std::vector<std::string> moved;
+  for (const std::string& address : Addresses(site)) {
+    moved.push_back(address.substr(0, address.rfind(':')) + ":2389");
+    routes_[address] = moved.back();
+    routes_[moved.back()] = address;
+  }
+  return moved;
 }
 
 SimNode& TwoClusters::AnyMember(Site site, Random& random) {

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstddef>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -34,6 +35,8 @@ class TwoClusters : public Deployment {
 
   std::vector<SimNode*> Members(Site site);
   std::vector<std::string> Addresses(Site site);
+  // From now on, the other cluster reaches the members only at the returned addresses.
+  std::vector<std::string> MoveToOtherPorts(Site site);
   SimNode& AnyMember(Site site, Random& random);
   // Returns a running member with the most applied entries, or null.
   SimNode* Newest(Site site);
@@ -61,6 +64,7 @@ class TwoClusters : public Deployment {
   const Plan& main_plan_;
   Random random_;
   HistoryLedger ledger_;
+  std::map<std::string, std::string> routes_;
   SimTime faults_end_;
   SimTime last_end_;
 };

@@ -103,7 +103,7 @@ def run(api: Api, stores: Stores) -> None:
     assert any('configmaps' in labels for labels in initializations), initializations
     elected = api.request(CONTROLLERS_LEASE)['spec']['acquireTime']
     load = Load(lambda number: make_put(api, names[number]))
-    with load.measure('etcd alone'):
+    with load.measure('etcd with a standby'):
         await_compaction(stores, revision(secret))
 
     def check_caches(mark: str) -> None:
@@ -113,10 +113,6 @@ def run(api: Api, stores: Stores) -> None:
         expect([watch.end for watch in watches], [''] * WRITERS)
         expect({labels: count for labels, count in cache_initializations(api).items()
                 if count != initializations.get(labels, '1')}, {})
-
-    step('Lockstep follows etcd')
-    with load.measure('follow'):
-        stores.follow()
 
     step('the API server moves to Lockstep: no watch breaks, and no cache is filled again')
     with load.measure('switchover to Lockstep'):

@@ -64,10 +64,6 @@ def run(start: Callable[[str], Patroni], stores: Stores) -> None:
         change_settings(primary, stores.address, mark)
         wait('the replica has the new settings', lambda: replica.get('/config').get('mark') == mark)
 
-    step('Lockstep follows etcd')
-    with load.measure('follow'):
-        stores.follow()
-
     step('Patroni moves to Lockstep: after a TTL, the leader, timeline and leases are the same')
     with load.measure('switchover to Lockstep'):
         stores.move_to_lockstep()

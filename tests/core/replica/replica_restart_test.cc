@@ -277,11 +277,13 @@ TEST(InconsistencyTest, MembersRefuseReadsAndWritesUntilTheOtherDataIsRemoved) {
     EXPECT_TRUE(is_refused(id, Read{.keys = {"k"}}));
     EXPECT_TRUE(is_refused(id, LocalRead()));
     EXPECT_TRUE(is_refused(id, PutCommand("k", "v")));
-    EXPECT_FALSE(is_refused(id, Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}}));
+    EXPECT_FALSE(
+        is_refused(id, Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}}));
   }
   for (std::uint64_t id = 1; id <= 3; ++id) {
     if (id != leader) {
-      replicas.Call(leader, raft::MembershipChange{.add = {}, .standings = {{.id = {id}}}, .updates = {}});
+      replicas.Call(leader,
+                    raft::MembershipChange{.add = {}, .standings = {{.id = {id}}}, .updates = {}});
       replicas.Run(Seconds(1));
     }
   }

@@ -5,10 +5,11 @@ import signal
 
 import pytest
 
-from harness import REAL_ETCD, b64
-from harness.standby import (PATIENT, Link, assert_only_writer, assert_same_history, follow, is_fenced, leases,
-                             next_revisions, put_many, read_all, standby_status, switch_over, wait_identical,
-                             wait_status, watch_from, write_history)
+from harness import REAL_ETCD, b64, wait
+from harness.auth import enable_auth, log_in, user_flag
+from harness.standby import (PATIENT, Link, assert_only_writer, assert_same_history, change_port, change_ports, follow,
+                             is_fenced, leases, next_revisions, put_many, read_all, standby_status, switch_over,
+                             wait_identical, wait_status, watch_from, write_history)
 
 
 @pytest.fixture
@@ -32,11 +33,24 @@ def standby(new_cluster, link):
 
 
 @pytest.fixture
-def lockstep(etcd, standby):
+def lockstep(etcd, new_cluster):
     """Has taken over from etcd, and replays to it."""
-    switch_over(standby)
-    standby.ctl('standby', 'replay', '--to', etcd.client_url)
-    return standby
+    member = new_cluster().start().leader()
+    follow(member, etcd.client_url)
+    switch_over(member)
+    assert 'clients can reach etcd' in member.ctl('standby', 'replay', '--to', etcd.client_url, code=4).stderr
+    change_ports(etcd.cluster)
+    member.ctl('standby', 'replay', '--to', etcd.client_url)
+    return member
+
+
+def go_back(lockstep, **options):
+    return switch_over(lockstep, '--to=etcd', **options)
+
+
+def restart_with(etcd, *flags):
+    etcd.kill()
+    return etcd.start(f'--advertise-client-urls=http://127.0.0.1:{etcd.spare_port}', *flags).cluster.leader()
 
 
 def test_revisions_history_and_leases_are_identical(etcd, standby):
@@ -123,7 +137,8 @@ def test_replay_and_the_way_back(etcd, lockstep):
     lockstep.call('lease/revoke', {'ID': 7})
     assert standby_status(lockstep)['mode'] == 'replaying'
     granted = leases(lockstep)
-    assert 'move the clients to etcd' in switch_over(lockstep).stdout
+    assert '--to etcd' in switch_over(lockstep, code=4).stderr
+    assert 'etcd accepts writes' in go_back(lockstep).stdout
     assert_same_history(lockstep, etcd)
     assert leases(etcd) == granted
     assert_only_writer(etcd, lockstep)
@@ -132,21 +147,19 @@ def test_replay_and_the_way_back(etcd, lockstep):
 
 
 def test_revision_that_is_too_large_fences_nothing(etcd, lockstep):
-    etcd.kill()
-    etcd.start('--max-txn-ops=10').cluster.leader()
+    restart_with(etcd, '--max-txn-ops=10')
     put_many(lockstep, [f'k/{number}' for number in range(50)])
-    assert '--max-txn-ops' in switch_over(lockstep, code=4).stderr
+    assert '--max-txn-ops' in go_back(lockstep, code=4).stderr
     lockstep.put('still active')
-    etcd.kill()
-    wait_identical(lockstep, etcd.start())
-    switch_over(lockstep)
+    wait_identical(lockstep, restart_with(etcd))
+    go_back(lockstep)
     assert_only_writer(etcd, lockstep)
 
 
 def test_revision_that_changes_a_key_twice_fences_nothing(etcd, lockstep):
     lockstep.ctl('txn', 'then put twice 1; then put twice 2')
     wait_status(lockstep, data='diverged')
-    assert 'snapshot' in switch_over(lockstep, code=4).stderr
+    assert 'snapshot' in go_back(lockstep, code=4).stderr
     lockstep.put('still active')
     assert 'twice' not in etcd.kvs()
 
@@ -154,19 +167,42 @@ def test_revision_that_changes_a_key_twice_fences_nothing(etcd, lockstep):
 def test_write_to_etcd_during_the_replay_needs_a_restore(etcd, lockstep):
     etcd.put('stray')
     wait_status(lockstep, data='diverged')
-    assert 'diverged' in switch_over(lockstep, code=4).stderr
+    assert 'diverged' in go_back(lockstep, code=4).stderr
+    wait('the fence', lambda: is_fenced(etcd))
     snapshot = lockstep.save_snapshot()
     lockstep.put('after the snapshot')
     etcd.wipe()
     etcd.restore(snapshot)
     lockstep.ctl('standby', 'replay', '--no-wait', '--to', etcd.client_url)
-    wait_identical(lockstep, etcd.start())
-    switch_over(lockstep)
+    wait_identical(lockstep, restart_with(etcd))
+    go_back(lockstep)
     assert_only_writer(etcd, lockstep)
 
 
-def test_stopped_replay_offers_no_switchover(etcd, lockstep):
+def test_stopped_replay_fences_etcd(etcd, lockstep):
     lockstep.ctl('standby', 'replay', '--stop')
+    assert is_fenced(etcd)
     lockstep.put('later')
-    switch_over(lockstep, code=4)
+    go_back(lockstep, code=4)
     assert standby_status(lockstep)['mode'] == 'active' and 'later' not in etcd.kvs()
+
+
+def test_replay_pauses_behind_a_fence_while_clients_can_reach_etcd(etcd, lockstep):
+    change_port(etcd).wait_listening().cluster.leader()
+    wait('the fence', lambda: is_fenced(etcd))
+    lockstep.put('meanwhile')
+    change_ports(etcd.cluster)
+    wait_identical(lockstep, etcd)
+
+
+def test_replay_pauses_while_the_users_differ(etcd, lockstep):
+    lockstep.put('secret', **log_in(enable_auth(lockstep), 'root'))
+    wait('the pause', lambda: 'authentication' in standby_status(lockstep, user_flag('root'))['last_error'])
+    assert 'secret' not in etcd.kvs()
+
+
+def test_put_between_deleted_ranges_is_replayed(etcd, lockstep):
+    put_many(lockstep, [f'{prefix}/{number}' for prefix in 'xz' for number in range(100)])
+    deletes = [{'request_delete_range': {'key': b64(f'{prefix}/'), 'range_end': b64(f'{prefix}0')}} for prefix in 'xz']
+    lockstep.call('kv/txn', {'success': [*deletes, {'request_put': {'key': b64('y')}}]})
+    wait_identical(lockstep, etcd)

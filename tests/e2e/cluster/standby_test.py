@@ -113,7 +113,7 @@ def test_switchover_and_back(source, standby):
     assert read_all(standby) == before and leases(standby) == granted
     assert standby_status(source)['mode'] == 'fenced'
     wait_metrics(source, lockstep_fenced=1)
-    assert {'ok': True, 'mode': 'active'}.items() <= json.loads(switch_over(standby, '--json').stdout).items()
+    assert 'finished earlier' in switch_over(standby, code=9).stderr
     assert 'has finished' in standby.ctl('standby', 'switchover', '--undo', code=4).stderr
     source.ctl('standby', 'promote', code=4)
     assert_only_writer(standby, source.restart())
@@ -131,9 +131,9 @@ def test_leases_expire_only_in_the_active_cluster(source, standby):
     grant(source, 30, ttl=2)
     source.try_call('kv/put', {'key': b64('short'), 'lease': 30})  # on a loaded machine it may have expired already
     switch_over(standby)
-    fenced = read_all(source)
+    fenced = source.call('maintenance/status')['header']['revision']
     wait('the expiry', lambda: 'short' not in standby.kvs())
-    assert read_all(source) == fenced
+    assert source.call('maintenance/status')['header']['revision'] == fenced
 
 
 def test_leaders_are_killed_while_a_client_writes(new_cluster):
@@ -148,10 +148,11 @@ def test_leaders_are_killed_while_a_client_writes(new_cluster):
             wait('more writes', lambda: writer.acknowledged > count + 2)
             cluster.start()
     # An election on a loaded machine may undo the switchover, or leave it unfinished.
-    wait('the switchover', lambda: switch_over(standby, code=None).returncode == 0)
+    wait('the switchover', lambda: switch_over(standby, code=None).returncode in (0, 9))
     writer.verify(standby)
+    last = standby_status(standby)['switched_at']
     for old, new in zip(source, standby):
-        wait_identical(old, new)
+        wait('identical keys', lambda: read_all(old, last)[1] == read_all(new, last)[1])
     standby.wait_converged()
     assert_only_writer(standby.leader(), source.leader())
 
@@ -202,7 +203,7 @@ def test_kill_between_fence_and_takeover(source, standby, link, victim, goal):
     assert is_fenced(source) and is_fenced(standby)
     link.release()
     if goal == 'finish':
-        switch_over(standby)
+        assert switch_over(standby, code=None).returncode in (0, 9)
         active, other = standby, source
     else:
         # The leader does not need the command, so it may finish first.

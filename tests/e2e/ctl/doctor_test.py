@@ -95,6 +95,9 @@ def test_standby_that_is_cut_off_and_then_diverges(cluster):
         link.release()
         wait('the undo', lambda: standby.ctl('standby', 'switchover', '--undo', code=None).returncode in (0, 3))
         cluster.expect(CRITICAL, {('standby-diverged', 0): 'right data'})
+        source.kill()
+        standby.ctl('standby', 'promote', '--force')  # the proxy still accepts connections
+        cluster.expect(CRITICAL, {('predecessor-unfenced', 0): 'standby retire'})
 
 
 @scenario

@@ -24,7 +24,7 @@ WALKTHROUGHS = [
     ['three-machines.md', 'security.md', 'backup.md', 'monitoring.md', 'usage-and-load.md', 'troubleshooting.md',
      'upgrades.md', 'restore.md', 'undo.md', 'disaster-recovery.md', 'members.md'],
     ['migrate-from-etcd.md'],
-    ['standby.md'],
+    ['standby.md', 'replay.md'],
 ]
 BUMP_SNAPSHOT = 'migrate-from-etcd.md#if-etcds-tool-cannot-bump-the-revision'
 # These need etcd's unit, so they run only where migrate-from-etcd.md links to them.
@@ -251,7 +251,7 @@ POSTCONDITIONS: dict[str, Callable[[Reader], object]] = {
         'test -z "$(sudo find /var/lib/lockstep/node ! -user lockstep -o -perm /007)"'),
     'members.md': backups_survive_a_purge,
     'migrate-from-etcd.md': only_etcd_runs,
-    'standby.md': only_etcd_accepts_writes,
+    'replay.md': only_etcd_accepts_writes,
 }
 
 

@@ -22,6 +22,21 @@ def switch_over(target, *flags, **options):
     return target.ctl('standby', 'switchover', PATIENT, *flags, **options)
 
 
+def change_port(etcd_member):
+    """Restarts it on its spare port, or on the first one again. It keeps its other flags, and what it advertises."""
+    before = f'--listen-client-urls={etcd_member.client_url}'
+    etcd_member.kill()
+    etcd_member.client_port, etcd_member.spare_port = etcd_member.spare_port, etcd_member.client_port
+    after = f'--listen-client-urls={etcd_member.client_url}'
+    return etcd_member.spawn(*(after if word == before else word for word in etcd_member.process.args))
+
+
+def change_ports(etcd):
+    for member in [change_port(each) for each in etcd]:
+        member.wait_listening()
+    etcd.leader()
+
+
 def standby_status(target, *flags):
     return target.ctl_json(*flags, 'standby', 'status', timeout='20s')
 
@@ -41,7 +56,7 @@ def wait_identical(source, copy):
 
 
 def assert_same_history(source, copy):
-    last, _ = read_all(source)
+    last = int(source.retry('maintenance/status')['header']['revision'])
     assert last > 1
     for revision in range(1, last + 1):
         assert read_all(copy, revision) == read_all(source, revision)

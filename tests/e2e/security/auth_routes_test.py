@@ -109,7 +109,7 @@ CLIENT_PORT = {
     'lockstep.v1.Standby/Status': (USER, {}),
     **{f'lockstep.v1.Standby/{name}': (ROOT, {})
        for name in ('Follow', 'Replay', 'Promote', 'Compare', 'CheckClients', 'Switchover', 'UndoSwitchover',
-                    'Describe')},
+                    'Retire', 'Describe')},
     'lockstep.v1.Standby/Fence': (ROOT, {'lift': True}),
     'lockstep.v1.Forming/Look': (ABSENT, {}),
     'lockstep.v1.Peer/Exchange': (ABSENT, {}),

@@ -271,14 +271,16 @@ TEST(DoctorTest, FindingsStartAtTheirThresholds) {
 }
 
 // Returns the text of all findings. The prefix app/ has all of the little data that there is.
-std::string ExplainedFindings(const SurveyedCluster& cluster, const v1::ActivityResponse& activity) {
+std::string ExplainedFindings(const SurveyedCluster& cluster,
+                              const v1::ActivityResponse& activity) {
   v1::UsageResponse usage;
   usage.mutable_total()->set_keys(50);
   usage.mutable_total()->set_live_bytes(2000);
   *usage.add_prefixes() = usage.total();
   usage.mutable_prefixes(0)->set_name("app/");
   Diagnosis diagnosis{cluster.survey, Diagnose(cluster.survey, cluster.survey)};
-  AddCauses({activity}, [&usage](const v1::UsageRequest&) { return usage; }, &diagnosis);
+  AddCauses(
+      {activity}, [&usage](const v1::UsageRequest&) { return usage; }, &diagnosis);
   return Print(diagnosis, /*json=*/false).out;
 }
 

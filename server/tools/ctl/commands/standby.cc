@@ -2,8 +2,11 @@
 
 #include <unistd.h>
 
+#include <csignal>
 #include <iostream>
 #include <string>
+#include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "absl/algorithm/container.h"
@@ -76,6 +79,21 @@ class StandbyClient {
     }
   }
 
+  // Waits briefly until the leader has checked each predecessor. Returns `outcome` if it does not respond.
+  StandbyOutcome AwaitPredecessors(StandbyOutcome outcome) {
+    const auto is_checked = [](const StandbyStatus::Predecessor& each) {
+      return each.is_fenced() || !each.problem().empty();
+    };
+    const Instant end = environment().Now() + kLeaderWorkTime;
+    while (outcome.done() && !absl::c_all_of(outcome.value().predecessors(), is_checked) &&
+           environment().Now() < end) {
+      environment().Sleep(kStandbyPollInterval);
+      StandbyOutcome next = Status();
+      outcome = next.done() ? std::move(next) : std::move(outcome);
+    }
+    return outcome;
+  }
+
  private:
   static std::string DescribeProgress(const StandbyStatus& status) {
     if (!status.error().empty()) {
@@ -110,7 +128,7 @@ std::string DescribeMode(const StandbyStatus& status) {
     case StandbyStatus::FOLLOWING:
       return "following: serves only serializable reads and watches";
     case StandbyStatus::FENCED:
-      return "fenced: serves only serializable reads and watches";
+      return "fenced: serves only reads of a given revision";
     case StandbyStatus::REPLAYING:
       return "replaying: accepts writes, and repeats them in etcd";
     default:
@@ -129,9 +147,33 @@ std::string DescribeComparison(const StandbyStatus& status) {
              : "not compared yet";
 }
 
+std::string DescribePredecessor(const StandbyStatus::Predecessor& predecessor) {
+  return absl::StrCat(predecessor.is_etcd() ? "etcd" : "Lockstep", " at ",
+                      Quoted(absl::StrJoin(predecessor.urls(), ",")),
+                      predecessor.is_fenced() ? ": accepts no writes of clients"
+                      : predecessor.problem().empty()
+                          ? ": not checked yet"
+                          : ": UNSAFE: " + Quoted(predecessor.problem()));
+}
+
+std::string PredecessorJson(const StandbyStatus::Predecessor& predecessor) {
+  return Json()
+      .Raw("urls", JsonArray(predecessor.urls(), &JsonString))
+      .Text("kind", predecessor.is_etcd() ? "etcd" : "lockstep")
+      .Bool("fenced", predecessor.is_fenced())
+      .Bytes("problem", predecessor.problem())
+      .Object();
+}
+
 Json StandbyJson(const StandbyStatus& status) {
   Json json = OkJson(Revision{status.revision()});
   json.Text("mode", absl::AsciiStrToLower(StandbyStatus::Mode_Name(status.mode())));
+  if (status.switched_at() != 0) {
+    json.Number("switched_at", status.switched_at());
+  }
+  if (!status.predecessors().empty()) {
+    json.Raw("predecessors", JsonArray(status.predecessors(), &PredecessorJson));
+  }
   if (status.urls().empty()) {
     return json;
   }
@@ -184,6 +226,9 @@ Printed PrintStandby(const StandbyOutcome& outcome, bool json, const std::string
     }
     rows.push_back({"data", DescribeComparison(status)});
   }
+  for (const StandbyStatus::Predecessor& predecessor : status.predecessors()) {
+    rows.push_back({"predecessor", DescribePredecessor(predecessor)});
+  }
   if (!status.error().empty()) {
     rows.push_back({"error", Quoted(status.error())});
   }
@@ -229,11 +274,11 @@ class StandbyLinkCommand final : public Command {
     app.add_option(follows_ ? "--from" : "--to", urls_,
                    follows_
                        ? "Client URLs of the members of the source, an etcd or Lockstep cluster."
-                       : "Client URLs of the members of the etcd cluster.")
+                       : "URLs of etcd's members, at a port that its clients do not use.")
         ->type_name("URL,...");
     app.add_flag("--no-wait", no_wait_, "Return without waiting until the copy has caught up.");
     if (!follows_) {
-      app.add_flag("--stop", stops_, "Stop the replay. etcd then lacks all later writes.");
+      app.add_flag("--stop", stops_, "Stop the replay, and fence etcd.");
     }
     app.footer(
         "The members read their credentials for the other cluster from the files that their "
@@ -260,7 +305,7 @@ class StandbyLinkCommand final : public Command {
     StandbyClient client(context);
     StandbyOutcome outcome = client.Call(follows_ ? "Follow" : "Replay", request_, kLeaderWorkTime);
     if (!outcome.done() || no_wait_ || stops_) {
-      return PrintStandby(outcome, context.json);
+      return PrintStandby(stops_ ? client.AwaitPredecessors(outcome) : outcome, context.json);
     }
     outcome = client.Await([](const StandbyStatus& status) {
       return status.has_caught_up() && status.mode() != StandbyStatus::SEEDING;
@@ -295,16 +340,29 @@ std::string SwitchoverPlan(const StandbyStatus& status) {
   return absl::StrCat(
       "The switchover will fence the source at ", UrlsOf(status), ", which then refuses writes.\n",
       status.other_is_etcd()
-          ? "The fence is a CORRUPT alarm. etcd's health checks will fail, but it will still serve "
-            "reads and\n"
-            "keep-alives, which soon become stale. So move all its clients at once.\n"
+          ? "The fence is a CORRUPT alarm. etcd's health checks will fail, but it will still "
+            "serve\n"
+            "reads, which soon become stale. So stop it once its clients have moved.\n"
           : "",
       "This cluster will copy the last revisions and leases, and then accept writes.\n");
+}
+
+// The leader goes on without the command.
+void EndInterruptedSwitchover(int) {
+  constexpr std::string_view kText =
+      "\nlockstepctl: interrupted, but the switchover may still finish: run this command again, or "
+      "with --undo\n";
+  std::ignore = write(STDERR_FILENO, kText.data(), kText.size());
+  _exit(static_cast<int>(ExitCode::kUnknown));
 }
 
 class SwitchoverCommand final : public Command {
  public:
   void DeclareFlags(CLI::App& app) override {
+    app.add_option("--to", destination_,
+                   "The cluster that is to accept writes: this one, or the etcd to which it "
+                   "replays. Default: this.")
+        ->check(CLI::IsMember({"this", "etcd"}));
     app.add_flag("--dry-run", is_dry_run_,
                  "Compare all keys and print the plan, but fence nothing.");
     app.add_flag("--yes", is_confirmed_, "Do not prompt for a confirmation on a terminal.");
@@ -323,9 +381,8 @@ class SwitchoverCommand final : public Command {
            "Longest pause of writes, after which the switchover undoes itself. Default: 5s.")
         ->type_name("DURATION");
     app.footer(
-        "Run it on the standby, or on the cluster that replays to etcd. Move the clients only "
-        "after exit "
-        "code 0. After an interruption, run it again, or with --undo.");
+        "Run it on the standby, or on the cluster that replays to etcd. After an interruption, run "
+        "it again, or with --undo. It exits with 9 if the switchover had finished before.");
   }
 
   absl::Status Parse(const Context&) override {
@@ -344,9 +401,12 @@ class SwitchoverCommand final : public Command {
           client.Call("UndoSwitchover", v1::StandbyStatusRequest(), kLeaderWorkTime), context.json);
     }
     StandbyOutcome outcome = client.Status();
-    // Writes may be paused during an unfinished switchover, whose comparison is done anyway.
     if (outcome.done() &&
-        (is_dry_run_ || (!outcome.value().urls().empty() && !outcome.value().switching()))) {
+        (outcome.value().urls().empty() || IsStandby(outcome.value()) == goes_to_etcd())) {
+      return PrintNothingToMove(outcome.value(), context.json);
+    }
+    // Writes may be paused during an unfinished switchover, whose comparison is done anyway.
+    if (outcome.done() && (is_dry_run_ || !outcome.value().switching())) {
       outcome = Compare(client);
     }
     if (!outcome.done()) {
@@ -371,22 +431,50 @@ class SwitchoverCommand final : public Command {
     if (is_dry_run_) {
       return PrintStandby(outcome, context.json);
     }
+    for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+      std::signal(number, &EndInterruptedSwitchover);
+    }
     outcome = SwitchOver(client);
     if (!outcome.done()) {
       Printed printed = PrintFailure(outcome, context.json);
       if (outcome.unknown() != nullptr && !context.json) {
-        printed.err +=
-            "lockstepctl: do not move the clients yet: run this command again, or with --undo\n";
+        printed.err += "lockstepctl: run this command again, or with --undo\n";
       }
       return printed;
     }
     return PrintStandby(
         outcome, context.json,
-        absl::StrCat("switched at revision ", outcome.value().revision(), ": move the clients to ",
-                     outcome.value().mode() == StandbyStatus::FENCED ? "etcd" : "this cluster"));
+        absl::StrCat("switched at revision ", RevisionOfSwitchover(outcome.value()), ": ",
+                     goes_to_etcd()
+                         ? "etcd accepts writes; restart its members at the clients' port"
+                         : "this cluster accepts writes"));
   }
 
  private:
+  bool goes_to_etcd() const { return destination_ == "etcd"; }
+  static std::uint64_t RevisionOfSwitchover(const StandbyStatus& status) {
+    return status.switched_at() != 0 ? status.switched_at() : status.revision();
+  }
+
+  Printed PrintNothingToMove(const StandbyStatus& status, bool json) const {
+    const bool is_fenced = status.mode() == StandbyStatus::FENCED;
+    const bool has_finished = status.has_switched_at() && is_fenced == goes_to_etcd();
+    const std::string text =
+        has_finished ? absl::StrCat("nothing has moved: the switchover to ",
+                                    is_fenced ? "etcd" : "this cluster", " finished earlier",
+                                    status.switched_at() == 0
+                                        ? ""
+                                        : absl::StrCat(", at revision ", status.switched_at()))
+        : goes_to_etcd()
+            ? "this cluster does not replay to etcd: run 'lockstepctl standby replay' first"
+        : status.urls().empty() ? "this cluster is not a standby"
+                                : "this cluster is not a standby, but replays to etcd: add --to "
+                                  "etcd to move the writes there";
+    Printed printed = Print(net::NotDone{net::ErrorKind::kInvalid, text}, json);
+    printed.code = has_finished && !is_dry_run_ ? ExitCode::kFinishedEarlier : printed.code;
+    return printed;
+  }
+
   // Continues after an interruption, such as an election, for as long as writes may pause. Then it undoes the switchover.
   StandbyOutcome SwitchOver(StandbyClient& client) const {
     v1::SwitchoverRequest request;
@@ -443,6 +531,7 @@ class SwitchoverCommand final : public Command {
     return outcome;
   }
 
+  std::string destination_ = "this";
   bool is_dry_run_ = false;
   bool is_confirmed_ = false;
   bool undoes_ = false;
@@ -457,7 +546,8 @@ class PromoteStandbyCommand final : public Command {
     app.add_flag("--yes", is_confirmed_, "Do not prompt for a confirmation on a terminal.");
     app.add_flag("--force", forces_,
                  "Promote a standby whose source responds, or a fenced cluster.");
-    app.footer("The last writes of the source may be lost. Make sure that it cannot come back.");
+    app.footer(
+        "The last writes of the source may be lost. If it comes back, this cluster fences it.");
   }
 
   Printed Run(const Context& context) override {
@@ -485,7 +575,7 @@ class PromoteStandbyCommand final : public Command {
     return PrintStandby(outcome, context.json,
                         outcome.done()
                             ? absl::StrCat("promoted at revision ", outcome.value().revision(),
-                                           ": move the clients to this cluster")
+                                           ": this cluster accepts writes")
                             : "");
   }
 
@@ -494,12 +584,31 @@ class PromoteStandbyCommand final : public Command {
   bool forces_ = false;
 };
 
+class RetireCommand final : public Command {
+ public:
+  void DeclareFlags(CLI::App& app) override {
+    app.add_flag("--force", forces_, "Retire a predecessor although its address responds.");
+    app.footer(
+        "Nothing fences a retired cluster again, so remove it from the proxy, and erase it.");
+  }
+
+  Printed Run(const Context& context) override {
+    v1::RetireRequest request;
+    request.set_force(forces_);
+    return PrintStandby(StandbyClient(context).Call("Retire", request, kLeaderWorkTime),
+                        context.json);
+  }
+
+ private:
+  bool forces_ = false;
+};
+
 }  // namespace
 
 void AddStandby(CLI::App& app, CommandSet& commands) {
   CLI::App& standby = commands.AddFamily(
       app, "standby", "Follow another cluster, and move the writes without downtime.",
-      "follow, status, switchover, promote or replay");
+      "follow, status, switchover, promote, replay or retire");
   commands.Add<StandbyLinkCommand>(
       standby, "follow", "Make an empty or fenced cluster a standby of another one.", true);
   commands.Add<StandbyStatusCommand>(standby, "status",
@@ -510,6 +619,8 @@ void AddStandby(CLI::App& app, CommandSet& commands) {
                                       "Make a standby active after the loss of its source.");
   commands.Add<StandbyLinkCommand>(
       standby, "replay", "Repeat this cluster's revisions in etcd, for the way back.", false);
+  commands.Add<RetireCommand>(standby, "retire",
+                              "Stop guarding the clusters from which this one has taken over.");
 }
 
 }  // namespace lockstep::server::ctl

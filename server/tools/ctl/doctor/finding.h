@@ -58,6 +58,7 @@ inline constexpr FindingKind kBackupOverdue{"backup-overdue", kWarning};
 inline constexpr FindingKind kBackupFailing{"backup-failing", kWarning};
 inline constexpr FindingKind kStandbyLagging{"standby-lagging", kWarning};
 inline constexpr FindingKind kStandbyDiverged{"standby-diverged", kCritical};
+inline constexpr FindingKind kPredecessorUnfenced{"predecessor-unfenced", kCritical};
 inline constexpr FindingKind kSwitchoverUnfinished{"switchover-unfinished", kCritical, true};
 inline constexpr FindingKind kAlarmRaised{"alarm-raised", kCritical};
 inline constexpr FindingKind kOtherCluster{"other-cluster", kCritical};

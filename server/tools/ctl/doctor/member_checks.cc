@@ -186,6 +186,17 @@ void CheckStandby(const v1::StandbyStatus& standby, Findings* found) {
                                    " is unfinished, so neither cluster may accept writes"),
                       "Run 'lockstepctl standby switchover' again, or add --undo (standby.md)."});
   }
+  for (const v1::StandbyStatus::Predecessor& predecessor : standby.predecessors()) {
+    if (!predecessor.problem().empty()) {
+      found->push_back(
+          {&findings::kPredecessorUnfenced, 0,
+           absl::StrCat("this cluster cannot rule out writes at its predecessor ",
+                        Quoted(absl::StrJoin(predecessor.urls(), ",")), ": ",
+                        Quoted(predecessor.problem())),
+           "Let this cluster reach it, or stop it for good and run 'lockstepctl standby retire' "
+           "(standby.md)."});
+    }
+  }
   if (!standby.divergence().empty()) {
     found->push_back(
         {&findings::kStandbyDiverged, 0,

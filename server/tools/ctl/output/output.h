@@ -73,6 +73,7 @@ enum class ExitCode : int {
   kNotWritten = 6,       // done, but the result could not be written to standard output
   kWarning = 7,          // doctor: findings, none of them critical
   kCritical = 8,         // doctor: a critical finding; status: a node is out of service
+  kFinishedEarlier = 9,  // standby switchover: nothing has moved
 };
 
 // A command's exit code, standard output and standard error. The Print functions build one, and write nothing.
