@@ -28,6 +28,15 @@ std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
                                  kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()));
 }
 
+// Returns why the watch must not exist. A fenced cluster makes no revisions, so its watches would stay silent.
+std::optional<kv::CommandError> DenialOf(const CreateWatch& watch, const kv::Authorizer& authorizer,
+                                         const kv::Machine& machine) {
+  if (machine.standby().state().mode == kv::ClusterMode::kFenced && !watch.outlasts_fence) {
+    return kv::CommandError::kNotActive;
+  }
+  return authorizer.CheckRead(watch.keys.key, watch.keys.end);
+}
+
 }  // namespace
 
 // The events for one response of one watch.
@@ -166,7 +175,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   }
   const kv::KeyRange& keys = request.keys;
   const kv::Authorizer authorizer = machine.Authorize(request.credentials);
-  if (const std::optional<kv::CommandError> denial = authorizer.CheckRead(keys.key, keys.end)) {
+  if (const std::optional<kv::CommandError> denial = DenialOf(request, authorizer, machine)) {
     return Send(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(), *denial});
   }
   if (!keys.end.empty() && keys.end != kv::kNoEnd && keys.end <= keys.key) {
@@ -236,8 +245,8 @@ void Watches::Cancel(Stream& stream, WatchId id) {
 void Watches::CancelDenied(const kv::Machine& machine) {
   for (auto each = watches_.begin(); each != watches_.end();) {
     Watch& watch = *(each++)->second;
-    const auto& [key, end] = watch.request.keys;
-    const auto denial = machine.Authorize(watch.request.credentials).CheckRead(key, end);
+    const auto denial =
+        DenialOf(watch.request, machine.Authorize(watch.request.credentials), machine);
     if (denial && watch.state != Watch::State::kCompacted) {
       Send(*watch.stream, WatchCanceled{watch.id, synced_revision_, {}, denial});
       Erase(watch);
@@ -427,7 +436,9 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
   if (!FanOut(machine, now)) {
     return;
   }
-  if (std::exchange(auth_, machine.auth().state()) != machine.auth().state()) {
+  const kv::ClusterMode mode = machine.standby().state().mode;
+  if (std::pair(std::exchange(auth_, machine.auth().state()), std::exchange(mode_, mode)) !=
+      std::pair(machine.auth().state(), mode)) {
     CancelDenied(machine);
   }
   if (keeps_history_) {

@@ -12,7 +12,8 @@
 namespace lockstep::server::etcd {
 
 void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header) {
-  header->set_cluster_id(node.settings->cluster_id().value);
+  const std::uint64_t origin = node.dispatcher->reported_origin();
+  header->set_cluster_id(origin != 0 ? origin : node.settings->cluster_id().value);
   header->set_member_id(node.dispatcher->member_id_base() + node.settings->node_id.value);
   header->set_revision(static_cast<std::int64_t>(revision.value));
   header->set_raft_term(node.dispatcher->term().value);

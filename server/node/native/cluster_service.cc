@@ -379,7 +379,7 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   }
   v1::StandbyStatus standby = standby::DescribeStandby(
       status.standby, status.summary.revision, node.dispatcher->standby_progress().Get(), now);
-  if (standby.mode() != v1::StandbyStatus::ACTIVE) {
+  if (standby.mode() != v1::StandbyStatus::ACTIVE || !standby.predecessors().empty()) {
     *response.mutable_standby() = std::move(standby);
   }
   if (backup) {

@@ -11,6 +11,7 @@
 #include "core/kv/format/digest.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
+#include "net/proto/standby.pb.h"
 #include "server/node/runtime/request_scheduler.h"
 #include "server/node/runtime/tasks.h"
 
@@ -368,9 +369,12 @@ void Dispatcher::Publish(const Replica& replica) {
   has_starved_watch_ = replica.has_starved_watch();
   has_queue_ = scheduler_->has_waiting();
   if (const kv::StandbyState& state = replica.machine().standby().state();
-      std::exchange(withholding_version_, state.version) != state.version &&
-      limits_.withholds_keys != nullptr) {
-    withholds_keys_ = limits_.withholds_keys(state);
+      std::exchange(published_standby_version_, state.version) != state.version) {
+    withholds_keys_ = limits_.withholds_keys != nullptr && limits_.withholds_keys(state);
+    v1::StandbyLink link;
+    link.ParseFromString(state.link);
+    reported_origin_ =
+        link.reports_origin() ? replica.machine().membership().membership.origin.value : 0;
   }
   const std::uint64_t version =
       replica.node().role() == Role::kLeader ? replica.machine().standby().state().version : 0;

@@ -216,6 +216,8 @@ class Dispatcher {
   Term term() const { return {term_.load()}; }
   // See raft::IdBaseOf().
   std::uint64_t member_id_base() const { return member_id_base_; }
+  // The cluster ID of etcd's API, if that is the origin (StandbyLink.reports_origin), or else 0.
+  std::uint64_t reported_origin() const { return reported_origin_; }
   // Whether the replica knows a leader.
   bool has_leader() const { return has_leader_; }
   // How long the replica has known no leader; zero if it knows one.
@@ -373,7 +375,7 @@ class Dispatcher {
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
   Defragmenter defragmenter_;
   std::uint64_t standby_version_ = 0;      // at the last Publish()
-  std::uint64_t withholding_version_ = 0;  // of the standby state that withholds_keys_ reflects
+  std::uint64_t published_standby_version_ = 0;  // likewise, also at a follower
 
   std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;
@@ -381,6 +383,7 @@ class Dispatcher {
   std::atomic<std::uint64_t> revision_ = 0;
   std::atomic<std::uint64_t> value_file_bytes_ = 0;
   std::atomic<std::uint64_t> member_id_base_ = 0;
+  std::atomic<std::uint64_t> reported_origin_ = 0;
   std::atomic<bool> is_listed_ = true;
   std::atomic<bool> has_leader_ = false;
   std::atomic<Instant> leaderless_since_ = Instant::Never();

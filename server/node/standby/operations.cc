@@ -81,7 +81,8 @@ absl::Status CheckTarget(const Local& local, const LocalState& state, const Link
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const Link next,
                             WithReplayTarget(etcd->With(local), remote.link(), state.fence()));
-  return CheckIsolated(local, ReplayTargetOf(next));
+  LOCKSTEP_RETURN_IF_ERROR(CheckIsolated(local, ReplayTargetOf(next)));
+  return CheckReplayProtection(etcd->With(local), next);
 }
 
 // As after a recovery, a token of the source may have lost its permissions in a change that the standby lacks.

@@ -8,6 +8,7 @@
 #include "server/node/standby/etcd_users.h"
 #include "server/node/standby/fence.h"
 #include "server/node/standby/isolation.h"
+#include "server/node/standby/protection_checks.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -85,6 +86,7 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
   // A lease that has expired behind the fence would end as soon as that is lifted.
   LOCKSTEP_RETURN_IF_ERROR(EtcdLeaseRenewer().RenewDue(etcd));
   LOCKSTEP_RETURN_IF_ERROR(CheckIsolated(local, ReplayTargetOf(link)));
+  LOCKSTEP_RETURN_IF_ERROR(CheckReplayProtection(etcd, link));
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, etcd.State());
   for (const std::uint64_t fence : theirs.fences) {
     if (!IsOfLineage(ReplayTargetOf(link), fence)) {

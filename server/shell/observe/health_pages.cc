@@ -117,6 +117,10 @@ Page Health(const Target& target, const std::optional<Status>& status, bool clus
     if (failure.empty()) {
       failure = failures.serializable_read;
     }
+    // A proxy finds the active cluster by this. /readyz passes, or a rolling restart would wait for ever.
+    if (failure.empty() && status->standby.mode != kv::ClusterMode::kActive) {
+      failure = "the cluster is a standby";
+    }
   }
   if (failure.empty() && (status->short_of_space || HasAlarm(*status, kv::Alarm::Type::kNoSpace)) &&
       !target.Has("exclude=NOSPACE")) {
