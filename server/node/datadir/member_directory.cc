@@ -191,8 +191,9 @@ absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& 
 absl::StatusOr<std::vector<std::string>> NodeFileNames(FileSystem& files,
                                                        const fs::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, DatabaseFileNames(files, directory));
-  names.insert(names.end(), {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName,
-                             kMemberFileName, kJoinRecordName, kSuspectName, kCleanStopName});
+  names.insert(names.end(),
+               {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName, kMemberFileName,
+                kJoinRecordName, kSuspectName, kCleanStopName, kPeerSecretName});
   // The join record may name a directory with the files from before a repair.
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> all, files.ListDirectory(directory));
   std::ranges::copy_if(all, std::back_inserter(names), [](const std::string& name) {
@@ -543,7 +544,8 @@ absl::Status MoveOutOfMember(FileSystem& files, const fs::path& data_dir) {
   LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, inside, moving));
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, moving / kMemberLinkName));
   LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, files.ListDirectory(moving));
-  std::ranges::stable_partition(names, [](const std::string& name) { return name != "log.db"; });
+  std::stable_partition(names.begin(), names.end(),
+                        [](const std::string& name) { return name != "log.db"; });
   LOCKSTEP_RETURN_IF_ERROR(MoveNodeFiles(files, names, moving, data_dir));
   return RemoveAll(files, moving);
 }

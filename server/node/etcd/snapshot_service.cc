@@ -97,7 +97,7 @@ class SnapshotService::SnapshotTask {
   }
 
   // Not Unavailable: etcdctl would retry that for minutes.
-  static absl::Status RefuseStale(std::string_view cause) {
+  static absl::Status RefuseStale(absl::string_view cause) {
     return absl::FailedPreconditionError(absl::StrCat(cause, ". ", net::kAllowStaleAdvice));
   }
 

@@ -8,8 +8,11 @@
 #include <prometheus/registry.h>
 
 #include <string>
+#include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "core/raft/membership.h"
 #include "core/types.h"
 
 namespace lockstep::server {
@@ -36,6 +39,22 @@ inline prometheus::Family<prometheus::Counter>& RegisterCounter(prometheus::Regi
 
 // Formats a member ID as etcd does.
 inline std::string MemberLabel(NodeId node) { return absl::StrCat(absl::Hex(node.value)); }
+
+// Replaces the node IDs in such labels by the IDs of etcd's API, which are not yet known when a series is registered.
+inline void UsePublicIds(const raft::Membership& membership,
+                         std::vector<prometheus::MetricFamily>* families) {
+  for (prometheus::MetricFamily& family : *families) {
+    for (prometheus::ClientMetric& metric : family.metric) {
+      for (auto& [name, value] : metric.label) {
+        const bool is_member = name == "To" || name == "From" || name == "Local" ||
+                               name == "Remote" || name == "server_id";
+        if (NodeId node; is_member && absl::SimpleHexAtoi(value, &node.value)) {
+          value = MemberLabel({raft::PublicIdOf(membership, node)});
+        }
+      }
+    }
+  }
+}
 
 inline double InSeconds(Duration duration) { return static_cast<double>(duration.ns) / 1e9; }
 

@@ -16,6 +16,7 @@
 #include "net/shell/mutex.h"
 #include "server/node/base/version.h"
 #include "server/shell/observe/etcd_metrics.h"
+#include "server/shell/observe/etcd_series.h"
 #include "server/shell/observe/scrape.h"
 #include "server/shell/os/process_stats.h"
 
@@ -565,6 +566,7 @@ std::string Metrics::Describe(const NodeSample& sample) {
   families.push_back(EtcdMetrics::HandlingTimes(impl_->request_times));
   if (sample.status) {
     families.push_back(EtcdMetrics::ApplyDurations(sample.status->counts));
+    UsePublicIds(sample.status->membership.membership, &families);
   }
   return prometheus::TextSerializer().Serialize(families);
 }
