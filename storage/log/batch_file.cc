@@ -287,10 +287,7 @@ absl::Status BatchFile::ReadBlocks(const Batch& batch, std::string* blocks) cons
     for (std::uint64_t at = run.begin * kLogBlockBytes; at < run.end * kLogBlockBytes;
          at += piece.size()) {
       const std::size_t bytes = std::min<std::uint64_t>(kIoBytesMax, run.end * kLogBlockBytes - at);
-      LOCKSTEP_RETURN_IF_ERROR(file_->Read(at, bytes, &piece));
-      if (piece.size() != bytes) {
-        return absl::DataLossError(absl::StrFormat("%s: truncated while in use", path_));
-      }
+      LOCKSTEP_RETURN_IF_ERROR(file_->ReadAll(at, bytes, &piece));
       blocks->append(piece);
     }
   }

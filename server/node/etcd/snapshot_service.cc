@@ -207,7 +207,10 @@ class SnapshotService::SnapshotTask {
 class SnapshotService::Stream final : public rpc::Exchange {
  public:
   Stream(SnapshotService* service, rpc::Client* client)
-      : service_(*service), client_(*client), id_(service->streams_.Add(this)) {}
+      : service_(*service),
+        client_(*client),
+        id_(service->streams_.Add(this)),
+        allows_stale_(client->Header(net::kAllowStaleHeader) == "true") {}
   ~Stream() override {
     service_.streams_.Remove(id_);
     if (snapshot_ != nullptr) {
@@ -223,8 +226,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
       End(MalformedRequest());
       return;
     }
-    snapshot_ = service_.Begin(id_, client_.credentials(),
-                               client_.Header(net::kAllowStaleHeader) == "true");
+    snapshot_ = service_.Begin(id_, client_.credentials(), allows_stale_);
     if (snapshot_ == nullptr) {
       End(Error(Reason::kOverloaded));
     }
@@ -254,6 +256,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
   SnapshotService& service_;
   rpc::Client& client_;
   const std::uint64_t id_;
+  const bool allows_stale_;
   bool has_begun_ = false;
   std::shared_ptr<SnapshotTask> snapshot_;
 };

@@ -14,7 +14,7 @@ namespace fs = std::filesystem;
 
 mode_t shared_umask = 0027;
 
-// The names that releases up to 0.5 gave to files that a group could read.
+// Whether a node has made the file. Releases up to 0.5 let the group read these.
 bool IsNodeFile(const std::string& name) {
   static constexpr std::array kPrefixes = {"log.db",
                                            "state.db",
@@ -29,7 +29,8 @@ bool IsNodeFile(const std::string& name) {
                                            "damaged-",
                                            "before-recovery-",
                                            "recovery-under-way",
-                                           "lost-keys"};
+                                           "lost-keys",
+                                           "peer-secret"};
   return name == "member" || name.ends_with(".entries") ||
          std::ranges::any_of(kPrefixes,
                              [&name](const char* prefix) { return name.starts_with(prefix); });

@@ -2,6 +2,7 @@
 
 import json
 import os
+import time
 
 import pytest
 
@@ -28,6 +29,7 @@ def test_repeated_restores_reuse_no_revision(new_cluster, mode):
         seen = [header(first) for _ in range(20)][-1]
         for member in cluster:
             member.wipe()
+        time.sleep(2)  # the term of a restore counts seconds, and must pass those of the elections since
         for member in (first, second):
             member.restore(snapshot)
             member.start()
@@ -63,7 +65,7 @@ def refusal(member):
     assert run('etcdctl', f'--endpoints={member.client}', 'snapshot', 'save', file, code=None).returncode != 0
     refused = member.ctl('snapshot', 'save', file, code=4)
     assert not file.exists()
-    assert member.ctl_json('snapshot', 'save', '--allow-stale', 'stale', timeout='20s')['may_be_stale']
+    assert member.ctl_json('snapshot', 'save', '--allow-stale', 'stale', timeout='20s', code=0)['may_be_stale']
     return refused.stderr
 
 
@@ -92,7 +94,9 @@ def test_fenced_etcd_is_not_backed_up(new_cluster):
     assert 'CORRUPT' in etcd.ctl('snapshot', 'save', 'refused', code=4).stderr
 
 
-def test_defragment_clears_the_log(cluster):
+def test_defragment_clears_the_log(new_cluster):
+    cluster = new_cluster(3)
+
     def holders():
         return [member for member in cluster if any(secret.encode() in file.read_bytes()
                                                     for file in member.node_dir.glob('*.db*'))]

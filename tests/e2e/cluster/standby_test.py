@@ -338,7 +338,8 @@ def test_tls_and_users(new_cluster):
     root = log_in(enable_auth(source), 'root')
     files.write('user', b'root:wrong-password\n')
     os.chmod(files.path('user'), 0o600)
-    standby.start('--log-level=debug', f'--standby-user-file={files.path("user")}',
+    standby.start('--log-level=debug', '--standby-allow-unprotected=on',
+                  f'--standby-user-file={files.path("user")}',
                   f'--standby-trusted-ca-file={files.path("ca.pem")}',
                   f'--standby-cert-file={files.path("client.pem")}', f'--standby-key-file={files.path("client.key")}')
     standby.cluster.leader()
@@ -355,7 +356,7 @@ def test_tls_and_users(new_cluster):
     standby.ctl(user_flag('root'), 'bundle', bundle)
 
     add_user(source, 'bob', **root)
-    switch_over(standby, user_flag('root'))
+    switch_over(standby, user_flag('root'), '--accept=tls')
     bob = log_in(standby, 'bob')
     standby.put('bob/b', **bob)
     assert standby.try_put('alice/b', **bob)['message'] == PERMISSION_DENIED

@@ -143,7 +143,9 @@ def test_repair_and_a_lost_secret_need_no_operator(cluster):
     forgetful.start().wait_value('k', 'v')
     wait('the secrets', lambda: set(secrets) < set(wait_secrets(cluster)))
     damaged.stop()
-    (damaged.data_dir / 'state.db').write_bytes(b'corrupt' * 1000)
+    with (damaged.data_dir / 'state.db').open('r+b') as file:
+        file.seek(100)  # after the header, which says whose file it is
+        file.write(b'corrupt' * 500)
     damaged.start().wait_value('k', 'v')
     assert 'event=joined' in damaged.log()
 
