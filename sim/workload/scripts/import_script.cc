@@ -405,9 +405,12 @@ void Import(User& user) {
           (user.settings().history_bytes != 0 || user.settings().data_bytes_max != 0) &&
           absl::StrContains(result.error->text, "still differ");
       const bool has_other_ttl = NamesShorterLease(world.judge.reference(), result.error->text);
-      target.CheckProgress(target_starts, result.error, "an import",
-                           {.gives_up = console.request() != ScriptedConsole::Request::kNone,
-                            .may_be_invalid = is_refused || is_outpaced || has_other_ttl});
+      const bool has_busy_source =
+          !options.once && absl::StrContains(result.error->text, "the source has changed");
+      target.CheckProgress(
+          target_starts, result.error, "an import",
+          {.gives_up = console.request() != ScriptedConsole::Request::kNone,
+           .may_be_invalid = is_refused || is_outpaced || has_other_ttl || has_busy_source});
     }
   }
   target.Shutdown();

@@ -9,6 +9,7 @@ import pytest
 
 from harness import REAL_ETCD, Background, Proxy, b64, wait
 from harness.auth import add_user, credentials, enable_auth, password, permission, user_flag
+from harness.process import Repeater
 
 PROGRESS_KEY = 'lockstep/import'  # exists in the target until the import is complete
 
@@ -242,10 +243,25 @@ def test_keys_outside_the_prefix_keep_their_history(source, target, importer):
         revision = target.put(key, 'old')
         target.put(key, 'new')
         assert 'outside --prefix' in importer.once('--prefix', 'app/', '--overwrite').stderr
+        following = target.ctl(*importer.arguments, '--prefix', 'app/', '--overwrite', code=4)
+        assert 'add --keep-history' in following.stderr
         assert target.ctl('get', key, '--revision', revision).stdout == 'old\n'
         target.delete(key)
         assert_same_data(source, target)
     assert json.loads(importer.once('--json', '--prefix', 'app/', '--overwrite').stdout)['revision_advanced']
+
+
+def test_import_does_not_finish_while_the_source_changes(source, target, importer):
+    class Writer(Repeater):
+        def step(self):
+            source.put('busy')
+
+    fill(source)
+    with importer.following() as job, Writer(), Writer():
+        job.process.terminate()
+        assert job.finish() == 5 and job.logged('stop the clients that write there'), job.err
+    importer.once()
+    assert_same_data(source, target)
 
 
 def test_sighup_does_not_complete_the_import(source, target, importer):

@@ -165,7 +165,7 @@ def test_transfer_with_one_voter_is_not_retried(member):
 
 def test_empty_lock_name_gets_a_warning(cluster):
     for words in (['lock', ''], ['elect', '', 'v']):
-        assert 'NAME is empty' in cluster.ctl(*words, '--', 'true').stderr
+        assert 'NAME is empty' in cluster.ctl(*words, '--', 'true', code=2).stderr
 
 
 def test_physical_compaction_promises_no_wait(member):

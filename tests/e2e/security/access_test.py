@@ -217,6 +217,8 @@ def test_unenforceable_flags_prevent_startup(member):
     for flags in ([*PEER_TLS, f'--initial-advertise-peer-urls=https://{member.peer}'],
                   [f'--initial-cluster=m1=http://{member.peer},m2=https://127.0.0.1:{member.spare_port}']):
         assert 'dialed in plaintext' in startup_error(member, plain, *flags)
+    assert 'any public CA' in startup_error(member, member.command('--cert-file=c', '--key-file=k', *PEER_TLS),
+                                            '--client-cert-auth')
     assert 'value is missing' in startup_error(member, plain, '--initial-cluster-token', '--client-cert-auth')
     assert 'conflicts with' in startup_error(member, plain, '--client-cert-auth=false', ETCD_CLIENT_CERT_AUTH='true')
     assert 'conflicts with' in startup_error(member, plain, ETCD_LISTEN_CLIENT_URLS=f'https://{member.client}')

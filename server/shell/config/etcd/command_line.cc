@@ -314,6 +314,10 @@ class Translation {
     if (settings_.trusted_ca_file.empty() && !settings_.client_cert_auth) {
       return RefuseClientAuth("", "clients present no certificates; set --trusted-ca-file");
     }
+    if (settings_.trusted_ca_file.empty()) {
+      return FlagError("client-cert-auth",
+                       "needs --trusted-ca-file, or a certificate of any public CA would pass");
+    }
     for (const Url& url : settings_.client_urls) {
       if (!url.is_encrypted) {
         etcd().notes.push_back(absl::StrCat("clients at ", url.ToString(), " need no certificate"));

@@ -185,6 +185,9 @@ class HoldCommand final : public CommandWithOptions<HoldOptions> {
       options_.value = split.words.back();
     }
     const std::string name = is_election_ ? "elect" : "lock";
+    if (options_.name.empty()) {
+      return Invalid(name + ": NAME is empty, so every key that begins with / would hold it");
+    }
     LOCKSTEP_ASSIGN_OR_RETURN(options_.time_to_live, ParseSeconds(name + " --ttl", time_to_live_));
     if (wait_) {
       LOCKSTEP_ASSIGN_OR_RETURN(options_.wait, ParseTime(name + " --wait", *wait_));
@@ -193,9 +196,6 @@ class HoldCommand final : public CommandWithOptions<HoldOptions> {
   }
 
   Printed Run(const Context& context) override {
-    if (options_.name.empty()) {  // release 0.3 and etcdctl accept it
-      Log("warning: NAME is empty, so every key that begins with / counts as a holder");
-    }
     CatchInterrupts();
     return Holder(options_, context).Run();
   }

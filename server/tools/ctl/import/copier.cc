@@ -234,6 +234,12 @@ class Copier {
       return false;
     }
     if (!options_.prefix.empty() && *all > *imported) {
+      // Only an import that follows its source is for clients that keep running.
+      if (!options_.once) {
+        return Refuse(
+            "the target has keys outside --prefix, whose history a skip of revisions would drop: "
+            "add --keep-history, and make the clients discard the source's revisions");
+      }
       advances_revision_ = false;
       console_.Log(
           "warning: the target's revision is not advanced, to keep the history of its keys outside "
@@ -522,11 +528,16 @@ class Copier {
   // REQUIRES: a comparison has found no difference.
   CopyResult Finish() {
     const std::optional<std::int64_t> latest = RevisionToCatchUp();
+    const bool source_changed = latest > mark_.revision;
+    if (source_changed && !options_.once) {
+      Refuse(absl::StrCat("the source has changed after revision ", mark_.revision,
+                          ": stop the clients that write there"));
+      return Failure();
+    }
     if (!latest || !Succeeded(leases_.RenewAll()) || !NoLeaseExpired() ||
         !Succeeded(writer_.Finish())) {
       return Failure();
     }
-    const bool source_changed = *latest > mark_.revision;
     if (source_changed) {
       console_.Log(
           absl::StrCat("warning: changes in the source after revision ", mark_.revision,
