@@ -151,7 +151,8 @@ class SnapshotSaveCommand final : public Command {
         "--allow-stale", allows_stale_,
         "Save data that may lack acknowledged writes if there is no other: that of a member "
         "without a quorum, of a fenced cluster, or of a standby that is cut off from its source.");
-    app.add_flag("--require-quorum", "Fail unless the data is up to date. This is the default.")
+    app.add_flag("--require-quorum")
+        ->description("Fail unless the data is up to date. This is the default.")
         ->excludes(stale);
   }
 
