@@ -14,23 +14,30 @@ URL_EXISTS = ('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists')
 
 
 class Api:
-    """Calls the members 1 to 3 by their IDs."""
+    """Calls the members 1 to 3. Its callers give and get node IDs, which it converts to member IDs and back."""
 
     def __init__(self, cluster):
         self.cluster = cluster
         self.methods = methods(str(ROOT), str(cluster.directory))
         self.channels = {member.id: Server(member.client).channel for member in cluster}
+        self.base = int(cluster[1].call('maintenance/status')['header']['member_id']) - 1
 
     def start(self, node, name, timeout, /, **request):
         method = self.methods[name]
+        request |= {field: self.base + request[field] for field in ('ID', 'targetID') if request.get(field)}
         return method.call(self.channels[node]).future(method.request(**request), timeout=timeout)
 
     def call(self, node, name, /, **request):
         """Returns the response, or the code and message of the error."""
         try:
-            return self.start(node, name, 10, **request).result()
+            response = self.start(node, name, 10, **request).result()
         except grpc.RpcError as error:
             return error.code().name, error.details()
+        for member in [*getattr(response, 'members', []), *([response.member] if name == 'MemberAdd' else [])]:
+            member.ID -= self.base
+        if name == 'Status' and response.leader:
+            response.leader -= self.base
+        return response
 
     def succeeds(self, node, name, /, **request):
         return not isinstance(self.call(node, name, **request), tuple)

@@ -37,6 +37,8 @@ std::string PrintableAscii(std::string text) {
   return text;
 }
 
+constexpr char kMalformedClusterRequest[] = "the request is not a valid message for this method";
+
 std::string RequiredPeerSecrets(const ServiceContext& node) {
   return node.required_peer_secrets ? node.required_peer_secrets() : "";
 }
@@ -115,7 +117,9 @@ v1::StatusResponse IdentitiesIn(const v1::StatusResponse& status) {
 
 absl::Status ServeStatus(const BackupScheduler* backups, CallPtr& call) {
   v1::StatusRequest request;
-  request.ParseFromString(call->request);
+  if (!request.ParseFromString(call->request)) {
+    return absl::InvalidArgumentError(kMalformedClusterRequest);
+  }
   RespondFromStatus(call, [backups, with_certificates = request.with_certificates()](
                               UnaryCall& done, const Status& status) {
     v1::StatusResponse response = DescribeNode(done.node, status, backups->status());
@@ -162,7 +166,7 @@ absl::Status ServeChange(CallPtr& call) {
   const ServiceContext& node = call->node;
   Request request;
   if (!request.ParseFromString(call->request)) {
-    return absl::InvalidArgumentError("the request is not a valid message for this method");
+    return absl::InvalidArgumentError(kMalformedClusterRequest);
   }
   LOCKSTEP_ASSIGN_OR_RETURN(auto body, DecodeClusterRequest(node, request));
   const auto respond = [](UnaryCall& done) {

@@ -91,7 +91,9 @@ void RequestTrace::Finish(Instant now) {
   const Duration threshold = node_.settings->slow_request;
   const bool is_slow = threshold != Duration() && duration() >= threshold;
   node_.dispatcher->activity().Count(*this, is_slow, now);
-  node_.metrics->CountPhases(*this);
+  if (node_.metrics != nullptr) {
+    node_.metrics->CountPhases(*this);
+  }
   if (is_failed_login) {
     node_.log->WriteLimited(LogLevel::kWarning, "login-failed", Seconds(1), "login-failed",
                             {{"client", ReadablePeer(*peer)}, {"user", user}});

@@ -109,7 +109,7 @@ groups:
         labels: {severity: warning, finding: failed-logins}
         annotations:
           summary: Logins at {{ $labels.instance }} keep failing.
-          next_step: Run 'lockstepctl doctor' as root, which names the client and the user.
+          next_step: Run 'lockstepctl top' as root, which names the client and the user.
       - alert: LockstepWrongClock
         expr: abs(lockstep_clock_offset_seconds) >= 1
         for: 2m

@@ -76,7 +76,7 @@ std::vector<Setting> MakeSettings() {
              "original: with 'off', every move needs it.")
           .OnceMember(&NoOverride),
       Listen(
-          "moved-from", "Node", "none", &S::moved_from,
+          "moved-from", "Node", "", &S::moved_from,
           "Previous peer address of a member that has moved, and will never run there again. "
           "Needed for one start if its files were copied. The host 0.0.0.0 stands for any address.")
           .OnceMember(&NoOverride),

@@ -68,7 +68,7 @@ void SecretHandover::Stop() {
 absl::StatusOr<v1::AskResponse> SecretHandover::ServeAsk(const v1::AskRequest& request) {
   const NodeId asker{request.node_id()};
   if (ClusterId{request.cluster_id()} != node_.settings->cluster_id() ||
-      node_.directory->PeerAddressOf(asker).empty()) {
+      (node_.directory->PeerAddressOf(asker).empty() && !node_.settings->members.contains(asker))) {
     return absl::NotFoundError("no such member is known here");
   }
   v1::AskResponse response;
@@ -143,7 +143,11 @@ Instant SecretHandover::Poll() {
   }
   for (const auto& [asker, nonce] : askers) {
     if (const PeerLinkStats* const link = FindLink(links, asker)) {
-      Give(*link, nonce);
+      Give(link->connected ? std::vector{link->address} : link->addresses, nonce);
+    } else if (const auto listed = node_.settings->members.find(asker);
+               listed != node_.settings->members.end()) {
+      // Only the settings list it. Raft then tells both nodes that they are not of one cluster.
+      Give({listed->second.peer.ToString()}, nonce);
     }
   }
   Instant next = Instant::Never();
@@ -184,11 +188,11 @@ Instant SecretHandover::Ask(const std::string& address) {
   return request.is_settled ? Instant::Never() : request.due;
 }
 
-void SecretHandover::Give(const PeerLinkStats& link, const std::string& nonce) {
+void SecretHandover::Give(const std::vector<std::string>& addresses, const std::string& nonce) {
   v1::GiveRequest give;
   give.set_nonce(nonce);
   give.set_secrets(secrets_.ToText());
-  for (const std::string& address : link.connected ? std::vector{link.address} : link.addresses) {
+  for (const std::string& address : addresses) {
     const auto response =
         rpc::Invoke<v1::GiveResponse>(*node_.peer_transport, address, kGiveMethod, give, NewCall());
     if (response.ok()) {

@@ -1,6 +1,6 @@
 // Gives every member the peer secrets (secrets.h) of all others, and keeps them in the data directory.
 //
-// A member is whoever responds at an address that this node dials for it. So a node that lacks the secrets, such as one
+// A member is whoever responds at an address that the member list or the settings have for it. So a node that lacks the secrets, such as one
 // that was down during an upgrade, needs no operator:
 //
 //   1. It sends a random number to a member's address (Handover.Ask).
@@ -17,6 +17,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "core/types.h"
@@ -67,7 +68,7 @@ class SecretHandover {
   Instant Poll();
   Instant Ask(const std::string& address);
   Instant Store();
-  void Give(const PeerLinkStats& link, const std::string& nonce);
+  void Give(const std::vector<std::string>& addresses, const std::string& nonce);
   net::CallParameters NewCall() const;
 
   void Learn(const std::string& text);

@@ -283,7 +283,9 @@ class LogFileChecker : public Checker {
     highest_ = std::max(highest_, save.last);
     saves_.push_back(save);
     needed_ += save.blocks;
-    peak_ = std::max(peak_, needed_);
+    // An erasure copies the live entries before it frees their batches.
+    const bool is_copied = std::ranges::any_of(writes, &raft::Write::erases_dropped);
+    peak_ = std::max(peak_, needed_ * (is_copied ? 2 : 1));
   }
 
   void LogStored(const SimNode& node, WriteId) override {

@@ -205,7 +205,7 @@ def test_only_root_sees_keys_and_only_on_the_client_port(member, browser, scheme
 
 @pytest.mark.parametrize('protection', ['passwords', 'certificates'])
 def test_protected_cluster_discloses_no_address_or_path(new_cluster, protection):
-    cluster = new_cluster(3, flags=[*TLS_TIMING, FAST_BCRYPT])
+    cluster = new_cluster(3, flags=[*TLS_TIMING, FAST_BCRYPT, '--allow-empty-cluster=on'])
     if protection == 'certificates':
         cluster.certificates.make('ca', extensions=AUTHORITY)
         cluster.certificates.make('node', 'ca')

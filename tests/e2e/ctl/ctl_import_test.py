@@ -242,9 +242,9 @@ def test_keys_outside_the_prefix_keep_their_history(source, target, importer):
     for key in ('a', 'z'):
         revision = target.put(key, 'old')
         target.put(key, 'new')
-        assert 'outside --prefix' in importer.once('--prefix', 'app/', '--overwrite').stderr
         following = target.ctl(*importer.arguments, '--prefix', 'app/', '--overwrite', code=4)
         assert 'add --keep-history' in following.stderr
+        assert 'outside --prefix' in importer.once('--prefix', 'app/', '--overwrite').stderr
         assert target.ctl('get', key, '--revision', revision).stdout == 'old\n'
         target.delete(key)
         assert_same_data(source, target)

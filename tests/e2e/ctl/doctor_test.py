@@ -21,6 +21,7 @@ from harness.prometheus import DASHBOARD, Prometheus
 from harness.rpc import Client
 from harness.standby import PATIENT, Link, follow
 from harness.steps import Loop
+from harness.wall_clock import WallClock
 from monitored_cluster import (CRITICAL, FIRED, IN_MEMORY, ONE_YEAR, TIMEOUT_S, UNREACHABLE, WARNING, MonitoredCluster,
                                poll, tls_flags)
 from optional_tools import require
@@ -389,6 +390,45 @@ def test_member_with_data_of_another_cluster(cluster):
 
 
 @scenario
+def test_wrong_clock(cluster):
+    clock = WallClock(cluster.directory)
+    clock.shift(600)
+    cluster.launch(nodes=[1, 2], peers=ALL)
+    cluster.launch(nodes=[3], peers=ALL, env=clock.env)
+    cluster.expect(WARNING, {('wrong-clock', 3): '600 s ahead'})
+    clock.shift(0)
+    cluster.expect_no_finding()
+
+
+@scenario
+def test_failed_logins(cluster):
+    cluster.launch(FAST_BCRYPT, nodes=[1])
+    cluster.enable_auth()
+    cluster.ctl_flags += ['--user=root:secret']
+
+    def fail():
+        cluster[1].try_call('auth/authenticate', {'name': 'monitor', 'password': 'old'})
+    cluster.expect(WARNING, {('failed-logins', 1): 'password'}, meanwhile=fail)
+    cluster[1].wait_log('user=monitor')
+
+
+@scenario
+def test_starved_leader(cluster):
+    cluster.launch(*SLOW_ELECTIONS)
+    cluster.put('k', 'v')
+    leader = cluster.leader()
+
+    def throttle(_):
+        leader.pause()
+        time.sleep(0.45)
+        leader.resume()
+        time.sleep(0.05)
+    with Loop(throttle):
+        wait('the finding', lambda: f'member-starved: node {leader.id} ' in cluster.try_ctl('doctor').stdout)
+        cluster.expect_alerts('member-starved')
+
+
+@scenario
 def test_etcd_flags_and_passwords(cluster):
     cluster.start_empty_in_etcd_mode(FAST_BCRYPT, '--heartbeat-interval=50', '--election-timeout=300')
     cluster.enable_auth()
@@ -510,7 +550,9 @@ def test_mismatched_versions(programs, old_programs, prometheus):
 def test_every_rule_has_fired(prometheus):
     """Needs all of the scenarios above."""
     require('openssl', 'strace')
-    missing = prometheus.all_alerts - FIRED
+    # These need a member of release 0.5. tests/repo/alerts_test.py checks their rules.
+    during_upgrades = {('LockstepPeerAuthMissing', 'warning'), ('LockstepPeerCaShared', 'warning')}
+    missing = prometheus.all_alerts - FIRED - during_upgrades
     if missing == {('LockstepDiskFilling', 'warning'), ('LockstepNoSnapshotSpace', 'warning')} and not can_mount():
         pytest.skip('needs a mount namespace')
     assert not missing

@@ -52,7 +52,9 @@ def test_usage_of_a_member_and_of_its_snapshot(member):
 
     snapshot = member.save_snapshot()
     for flags in ([''], ['app/jobs/0', '--limit=3', '--separators=1', '--sort=keys']):
-        assert query(member, 'usage', *flags, '--snapshot', snapshot) == query(member, 'usage', *flags) | {'node_id': 0}
+        running = query(member, 'usage', *flags) | {'node_id': 0}
+        running.pop('index', None)  # a file has none
+        assert query(member, 'usage', *flags, '--snapshot', snapshot) == running
     snapshot.write_bytes(snapshot.read_bytes().replace(b'app/hot', b'app/hut'))
     assert 'SHA-256' in member.ctl('usage', '--snapshot', snapshot, code=4).stderr
 
@@ -61,7 +63,7 @@ def test_usage_of_a_snapshot_of_etcd_equals_that_of_its_restore(member):
     snapshot = member.directory / 'etcd.snapshot'
     snapshot.write_bytes(lzma.decompress((ROOT / 'tests/data/formats/etcd-3.4.snapshot.xz').read_bytes()))
     usage = query(member, 'usage', '--snapshot', snapshot)
-    member.restore(snapshot)
+    member.restore(snapshot, '--keep-history')
     assert usage['total']['keys'] == Client(member.start())('Range', key=b'\0', range_end=b'\0').count > 0
     assert usage['largest_keys'] == query(member, 'usage')['largest_keys']
 
@@ -79,9 +81,10 @@ def test_top_names_users_and_needs_root(member):
         assert {(row['operation'], row['prefix'], row['requests'], row['watches'],
                  row['sent_bytes_per_second'] >= 5000 * row['requests_per_second'])
                 for row in rows() if row['user'] == 'alice' and row['client'].startswith('127.0.0.1:')} == {
-            ('put', 'alice/hot', 1, 0, False), ('watch', 'alice/hot', 1, 1, True), ('list', 'alice/', 1, 0, True)}
+            ('put', 'alice/hot', 1, 0, False), ('watch', 'alice/hot', 1, 1, True), ('list', 'alice/', 1, 0, True),
+            ('auth', '', 1, 0, False)}
         [row] = rows('--by=user', '--sort=watches', '--limit=1')
-        assert (row['user'], row['requests']) == ('alice', 3) and 'prefix' not in row
+        assert (row['user'], row['requests']) == ('alice', 4) and 'prefix' not in row
     for command in ('top', 'usage'):
         assert 'permission denied' in member.ctl(user_flag('alice'), command, code=4).stderr
         assert not member.ctl(command, code=4).stdout

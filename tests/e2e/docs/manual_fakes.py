@@ -147,10 +147,10 @@ def systemctl(*words: str) -> None:
             service.start(blocks='--no-block' not in words)
         case 'stop' | 'disable --now':
             service.stop()
-        case 'restart' | 'try-restart':
+        case 'restart' | 'try-restart' | 'restart --no-block':
             if words[0] == 'restart' or service.is_running():
                 service.stop()
-                service.start(blocks=True)
+                service.start(blocks='--no-block' not in words)
         case _:
             sys.exit(f'systemctl: cannot {words}')
 

@@ -10,17 +10,18 @@ import grpc  # type: ignore[import]
 import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory  # type: ignore[import]
 
-from harness import ETCD_MODE, ROOT as SOURCES, b64, free_ports, run
+from harness import ETCD_MODE, ROOT as SOURCES, b64, run
 from harness.auth import FAST_BCRYPT, enable_auth, new_token, with_token
 from harness.rpc import ETCD, open_channel, put_op
 
 # The callers that a route serves.
 ANYONE = 'anyone'
+NOBODY = 'only members'
 USER = 'any user'
 OWNER = 'a user with a permission for the key'
 ROOT = 'root'
 ABSENT = 'not on this port'
-UNCHECKED = "Raft's messages, which only peer certificates protect (tls_layouts_test.py)"
+UNCHECKED = "Raft's messages, which tls_layouts_test.py and peer_secret_test.py check"
 
 # Placeholders in requests: a key, and a lease to which it is attached.
 KEY = '$key'
@@ -112,6 +113,8 @@ CLIENT_PORT = {
                     'Retire', 'Describe')},
     'lockstep.v1.Standby/Fence': (ROOT, {'lift': True}),
     'lockstep.v1.Forming/Look': (ABSENT, {}),
+    'lockstep.v1.Handover/Ask': (ABSENT, {}),
+    'lockstep.v1.Handover/Give': (ABSENT, {}),
     'lockstep.v1.Peer/Exchange': (ABSENT, {}),
     'grpc.health.v1.Health/Check': (ANYONE, {}),
     'grpc.health.v1.Health/Watch': (ANYONE, {}),
@@ -119,21 +122,15 @@ CLIENT_PORT = {
     'grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': (ANYONE, {'list_services': ''}),
 }
 
-# The peer port without TLS. It validates a request before it checks permissions, so these requests must be valid.
-LEARNER = '$learner'
+# The peer port, for a caller without the peer secret. No user's token replaces that.
 PEER_PORT = {
     **{name: (ABSENT, {}) for name in CLIENT_PORT},
-    **{name: entry for name, entry in CLIENT_PORT.items() if name.startswith('lockstep.v1.Cluster/')},
+    **{name: (NOBODY, {}) for name in CLIENT_PORT if name.startswith('lockstep.v1.Cluster/')},
+    **{f'etcdserverpb.Cluster/Member{name}': (NOBODY, {}) for name in ('Add', 'Remove', 'Update', 'Promote')},
     'lockstep.v1.Cluster/Status': (ANYONE, {}),
-    'lockstep.v1.Cluster/Members': (ANYONE, {}),
-    'lockstep.v1.Cluster/JoinCluster': (ROOT, {
-        'cluster_id': '$cluster', 'incarnation': 7, 'rules_known': 99, 'stay_learner': True,
-        'peer_address': '127.0.0.1:$port1', 'client_address': '127.0.0.1:$port2'}),
-    'etcdserverpb.Cluster/MemberAdd': (ROOT, {'peerURLs': ['http://127.0.0.1:$port1'], 'isLearner': True}),
-    'etcdserverpb.Cluster/MemberRemove': (ROOT, {'ID': LEARNER}),
-    'etcdserverpb.Cluster/MemberUpdate': (ROOT, {'ID': LEARNER, 'peerURLs': ['http://127.0.0.1:$port1']}),
-    'etcdserverpb.Cluster/MemberPromote': (ROOT, {'ID': LEARNER}),
     'lockstep.v1.Forming/Look': (ANYONE, {}),
+    'lockstep.v1.Handover/Ask': (ANYONE, {}),
+    'lockstep.v1.Handover/Give': (NOBODY, {}),
     'lockstep.v1.Peer/Exchange': (UNCHECKED, {}),
 }
 
@@ -179,9 +176,8 @@ class Api:
 
 class RouteChecker:
     def __init__(self, member):
-        self.member = enable_auth(member.start(FAST_BCRYPT, '--max-learners=2'))
+        self.member = enable_auth(member.start(FAST_BCRYPT))
         self.tokens = {}
-        self.ports = free_ports(3)
 
     def reset(self, owner):
         """Undoes the last request. Returns the values of the placeholders, for a key that belongs to `owner`."""
@@ -194,16 +190,8 @@ class RouteChecker:
             member.try_call('lease/grant', {'ID': lease, 'TTL': 600}, **root)
             for key in (f'{user}/k', f'{user}/k/{lease:x}'):  # the second key holds a lock and leads an election
                 member.put(key, '', lease, **root)
-        url = f'http://127.0.0.1:{self.ports[0]}'
-        members = member.call('cluster/member/list', **root)
-        learners = {each['peerURLs'][0]: each for each in members['members'] if each.get('isLearner')}
-        learner = learners.pop(url, None)
-        for other in learners.values():
-            member.call('cluster/member/remove', {'ID': other['ID']}, **root)
-        learner = learner or member.call('cluster/member/add', {'peerURLs': [url], 'isLearner': True}, **root)['member']
         txn = ETCD.TxnRequest(success=[put_op(f'{owner}/k'.encode())]).SerializeToString()
-        return {KEY: b64(f'{owner}/k'), LEASE: LEASES[owner], LEARNER: learner['ID'], '$txn': b64(txn),
-                '$port1': self.ports[1], '$port2': self.ports[2], '$cluster': members['header']['cluster_id']}
+        return {KEY: b64(f'{owner}/k'), LEASE: LEASES[owner], '$txn': b64(txn)}
 
     def check(self, routes, send):
         wrong = []

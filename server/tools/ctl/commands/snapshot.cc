@@ -147,13 +147,18 @@ class SnapshotSaveCommand final : public Command {
   void DeclareFlags(CLI::App& app) override {
     app.add_option("FILE", file_, "Output path; replaced once the snapshot is complete.")
         ->required();
-    CLI::Option* const stale = app.add_flag(
+    app.add_flag(
         "--allow-stale", allows_stale_,
         "Save data that may lack acknowledged writes if there is no other: that of a member "
         "without a quorum, of a fenced cluster, or of a standby that is cut off from its source.");
-    app.add_flag("--require-quorum")
-        ->description("Fail unless the data is up to date. This is the default.")
-        ->excludes(stale);
+    app.add_flag("--require-quorum", requires_quorum_,
+                 "Fail unless the data is up to date. This is the default.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    return allows_stale_ && requires_quorum_
+               ? Invalid("snapshot save: --allow-stale excludes --require-quorum")
+               : absl::OkStatus();
   }
 
   Printed Run(const Context& context) override {
@@ -219,6 +224,7 @@ class SnapshotSaveCommand final : public Command {
 
   std::string file_;
   bool allows_stale_ = false;
+  bool requires_quorum_ = false;
   bool is_unconfirmed_ = false;  // the last attempt has failed because the data may be stale
   bool is_renamed_ = false;      // the file is replaced
 };
