@@ -92,7 +92,7 @@ void CheckFirstReleaseReads(const raft::Message& message) {
 }
 
 void CheckOlderVersionReads(const raft::Message& message, std::uint32_t version) {
-  bool is_readable = !IsAboutRenewals(message);
+  bool is_readable = !IsAboutRenewals(message) || version >= raft::kRulesOfRelease05;
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     is_readable = std::ranges::all_of(append->entries, [version](const raft::Entry& entry) {
       return IsReadable(entry, version);
@@ -108,7 +108,8 @@ void CheckOlderVersionReads(const raft::Message& message, std::uint32_t version)
     FailUnreadable(message, "data of a later cluster version",
                    version == raft::kRulesOfRelease02   ? "release 0.2"
                    : version == raft::kRulesOfRelease03 ? "release 0.3"
-                                                        : "release 0.4");
+                   : version == raft::kRulesOfRelease04 ? "release 0.4"
+                                                        : "release 0.5");
   }
 }
 

@@ -46,6 +46,9 @@ class WarningChecker : public Checker {
         (may_time_out || HasAction(context_.plan, ClientAction::kStalledClient))) {
       return;
     }
+    if (event == "login-failed") {
+      return;  // it reports a client's mistake, and the checks of logins judge whether it was one
+    }
     std::string text(event);
     for (const server::Field& field : fields) {
       if (field.name() == "operation" && field.value() == "auth") {
