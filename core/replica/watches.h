@@ -188,9 +188,9 @@ class Watches {
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;
-  bool is_active_ = true;  // the cluster, at the last Proceed()
+  bool is_active_ = true;                            // the cluster, at the last Proceed()
   kv::ClusterMode mode_ = kv::ClusterMode::kActive;  // when the watches were last checked
-  kv::AuthRow auth_;       // the auth state at the last permission check
+  kv::AuthRow auth_;                                 // the auth state at the last permission check
   std::vector<WatchResponse> responses_;
   // The WatchCreated in responses_ whose watches start in the past.
   struct Creation {

@@ -374,7 +374,7 @@ class Dispatcher {
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
   Defragmenter defragmenter_;
-  std::uint64_t standby_version_ = 0;      // at the last Publish()
+  std::uint64_t standby_version_ = 0;            // at the last Publish()
   std::uint64_t published_standby_version_ = 0;  // likewise, also at a follower
 
   std::atomic<std::uint64_t> last_watch_stream_ = 0;

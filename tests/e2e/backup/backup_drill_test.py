@@ -109,7 +109,8 @@ def test_snapshot_of_a_partitioned_member_is_refused(new_cluster):
     assert cluster.ctl_json('snapshot', 'status', file, code=0)['revision'] == revision
     complete = file.read_bytes()
     assert 'no quorum' in isolated.ctl(*save, '--timeout=1s', code=4).stdout
-    assert '--allow-stale' in run('etcdctl', f'--endpoints={isolated.client}', 'snapshot', 'save', file, code=None).stderr
+    refused = run('etcdctl', f'--endpoints={isolated.client}', 'snapshot', 'save', file, code=None)
+    assert '--allow-stale' in refused.stderr
     assert file.read_bytes() == complete
     stale = isolated.ctl(*save, '--timeout=4s', '--allow-stale')
     assert json.loads(stale.stdout)['may_be_stale'] and 'may lack acknowledged writes' in stale.stderr

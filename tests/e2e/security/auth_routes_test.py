@@ -123,7 +123,7 @@ CLIENT_PORT = {
 }
 
 # The peer port, for a caller without the peer secret. No user's token replaces that.
-PEER_PORT = {
+PEER_PORT: dict[str, tuple] = {
     **{name: (ABSENT, {}) for name in CLIENT_PORT},
     **{name: (NOBODY, {}) for name in CLIENT_PORT if name.startswith('lockstep.v1.Cluster/')},
     **{f'etcdserverpb.Cluster/Member{name}': (NOBODY, {}) for name in ('Add', 'Remove', 'Update', 'Promote')},

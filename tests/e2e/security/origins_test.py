@@ -19,7 +19,8 @@ def test_foreign_page_is_refused_before_its_request_executes(new_cluster, mode):
     require('curl')
     member = new_cluster(1, mode)[1]
     metrics = f'127.0.0.1:{member.spare_port}'
-    member.start(f'--listen-metrics={metrics}' if mode == NATIVE else f'--listen-metrics-urls=http://{metrics}').put('k')
+    flag = f'--listen-metrics={metrics}' if mode == NATIVE else f'--listen-metrics-urls=http://{metrics}'
+    member.start(flag).put('k')
     for origin in 'http://127.0.0.1:1', 'https://other.test', 'null':
         headers = {'Origin': origin, 'Content-Type': 'text/plain'}
         code, text, returned = member.request('POST', '/v3/kv/deleterange', DELETE_ALL, headers)
