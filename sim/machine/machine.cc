@@ -46,6 +46,12 @@ class SimLauncher final : public server::Launcher, private server::EventLog {
     return server::Transports{.peers = transport, .clients = transport};
   }
 
+  bool AcceptsConnections(const std::string& address, Duration timeout) override {
+    SimTransport transport(machine_.world.calls, machine_.process(),
+                           Caller{.machine = machine_.number});
+    return Reaches(transport, address, machine_.process().Now() + timeout);
+  }
+
   std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> Listen(
       const server::Settings&, server::rpc::Methods peer_methods) override {
     return std::unique_ptr<server::BootstrapPorts>(

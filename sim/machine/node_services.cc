@@ -142,12 +142,8 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                    },
                .accepts_connections =
                    [this](const std::string& address, Duration timeout) {
-                     return absl::StatusCode::kUnimplemented ==
-                            context_.remote_access({}, false)
-                                ->transport
-                                ->Call(address, "/lockstep.v0.Absent/Method", "",
-                                       {.deadline = process_.Now() + timeout})
-                                .status.code;
+                     return Reaches(*context_.remote_access({}, false)->transport, address,
+                                    process_.Now() + timeout);
                    }},
       services_(&context_, {[this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {

@@ -152,6 +152,12 @@ class SimTransport final : public net::StreamingTransport {
   const Caller caller_;
 };
 
+// Whether any server responds at `address` before the deadline.
+inline bool Reaches(net::Transport& transport, const std::string& address, Instant deadline) {
+  return transport.Call(address, "/lockstep.v0.Absent/Method", "", {.deadline = deadline})
+             .status.code == absl::StatusCode::kUnimplemented;
+}
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_

@@ -289,15 +289,27 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
 std::string WhyOthersAreLive(Launcher& launcher, const Settings& settings,
                              const raft::Membership& membership, NodeId self) {
   std::set<NodeId> running;
+  AddressMatcher matcher(launcher.host().environment, AddressMatcher::kTimeoutAtStart);
   for (const auto& [id, member] : membership.members) {
+    if (id == self ||
+        matcher.IsSame(member.peer_address, settings.advertised_peer_address().ToString())) {
+      continue;
+    }
     const std::optional<v1::StatusResponse> status =
-        id == self ? std::nullopt : QueryPeer(launcher, settings, member.peer_address);
+        QueryPeer(launcher, settings, member.peer_address);
+    if (!status && launcher.AcceptsConnections(member.peer_address, kPeerQueryTimeout)) {
+      return absl::StrCat("the member at ", member.peer_address,
+                          " listens but reports no status, and may be starting with this flag too");
+    }
     if (!status) {
       continue;
     }
     // The leader may be of a cluster that was forced there before, so the origins need not match.
     const bool is_same_cluster = Origin{status->origin()} == membership.origin;
-    if (status->leader_id() != 0 && !(is_same_cluster && NodeId{status->leader_id()} == self)) {
+    // An only member elects itself at once.
+    const NodeId leader{status->members_size() == 1 ? status->members(0).node_id()
+                                                    : status->leader_id()};
+    if (leader != NodeId() && !(is_same_cluster && leader == self)) {
       return absl::StrCat("the member at ", member.peer_address, " has a leader");
     }
     if (is_same_cluster) {
@@ -377,7 +389,8 @@ std::string DescribeExpulsion(const Settings& settings, const std::string& why) 
   return absl::StrCat(
       why, ": the data directory ", settings.data_dir,
       " can no longer be used. If the node's data should be elsewhere, check data-dir and its "
-      "mount. Otherwise, to rejoin, empty it and ",
+      "mount. If it was just restored, stop all members of the earlier restore, and start it "
+      "again. Otherwise, to rejoin, empty it and ",
       settings.etcd
           ? "run 'etcdctl member remove' if this member is still listed, then 'etcdctl "
             "member add', and start with the flags that it prints"

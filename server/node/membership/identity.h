@@ -42,7 +42,8 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
                                          const Address& configured);
 
 // Returns why the members of `membership` other than `self` can do without it, or "" if they seem to have lost their
-// quorum. Blocks for up to a second for each that does not respond.
+// quorum. One that listens without reporting its status counts as live. Blocks for up to two seconds for each that does
+// not respond.
 std::string WhyOthersAreLive(Launcher& launcher, const Settings& settings,
                              const raft::Membership& membership, NodeId self);
 

@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <variant>
 
 #include "net/transport.h"
@@ -41,8 +42,11 @@ class Launcher {
   // Loads the certificates for outgoing calls.
   virtual std::variant<Transports, StartFailure> OpenTransports(const Settings& settings) = 0;
 
-  // Listens at the node's addresses while its cluster bootstraps. The peer port serves `peer_methods`; the
-  // client port serves health checks.
+  // Whether anything listens at HOST:PORT.
+  virtual bool AcceptsConnections(const std::string& address, Duration timeout) = 0;
+
+  // Listens at the node's addresses while its cluster bootstraps or is forced. The peer port serves `peer_methods`; the
+  // client port serves health checks. Without methods, the client port stays closed.
   virtual std::variant<std::unique_ptr<BootstrapPorts>, StartFailure> Listen(
       const Settings& settings, rpc::Methods peer_methods) = 0;
 

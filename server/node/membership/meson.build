@@ -3,6 +3,7 @@ node_membership_src = files(
   'bootstrap.cc',
   'bootstrap_protocol.cc',
   'discovery.cc',
+  'force_new_cluster.cc',
   'identity.cc',
   'initial_cluster.cc',
   'join.cc',

@@ -11,7 +11,6 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "server/node/base/address.h"
-#include "server/node/base/contact.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
@@ -19,9 +18,9 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
-#include "server/node/datadir/wal_directory.h"
 #include "server/node/membership/bootstrap.h"
 #include "server/node/membership/discovery.h"
+#include "server/node/membership/force_new_cluster.h"
 #include "server/node/membership/identity.h"
 #include "server/node/membership/join.h"
 #include "storage/node_store.h"
@@ -85,75 +84,6 @@ void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
   }
 }
 
-// This file has the ID of the cluster, as long as every start since its creation has had --force-new-cluster.
-constexpr char kForcedName[] = "forced";
-
-std::string ForcedMarkOf(ClusterId cluster) {
-  return absl::StrCat("cluster ", cluster.value, "\n");
-}
-
-// Implements etcd's --force-new-cluster. A flag that is left in place does nothing: it would cost a copy and a revision
-// bump at each start, and later split this member off those that were added.
-absl::Status ForceNewCluster(Launcher& launcher, const Settings& settings) {
-  const Host host = launcher.host();
-  EventLog* const log = &launcher.log();
-  const std::filesystem::path directory = settings.data_dir;
-  const bool is_unfinished = MayExist(host.files, directory / kRecoveryMarkerName);
-  if (!is_unfinished && !MayExist(host.files, directory / kMemberFileName)) {
-    return absl::OkStatus();  // without data, or recovered and not started since
-  }
-  if (!is_unfinished && MayExist(host.files, directory / kForcedName)) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::string mark,
-                              ReadFile(host.files, directory / kForcedName));
-    const std::optional<MemberFile> known = ReadMemberFile(host.files, directory, log);
-    if (known && mark == ForcedMarkOf(known->cluster)) {
-      log->Write(LogLevel::kWarning, "new-cluster-not-forced",
-                 {Field("reason",
-                        "--force-new-cluster acts only once: remove it. To use it again, "
-                        "start once without it, or run 'lockstepctl recover'")});
-      return absl::OkStatus();
-    }
-  }
-  if (!settings.wal_dir.empty() && !is_unfinished) {  // it may have been moved
-    LOCKSTEP_RETURN_IF_ERROR(OpenWalDirectory(host, directory, settings.wal_dir).status());
-  }
-  RecoverOptions options;
-  options.data_dir = directory;
-  options.state_machine = settings.core.state_machine;
-  options.new_cluster_name = absl::StrCat("forced-", GenerateIncarnation(host.environment).value);
-  options.peer_address = settings.advertised_peer_address().ToString();
-  options.client_address = ToText(Contact{settings.etcd->name, settings.etcd->client_urls});
-  LOCKSTEP_ASSIGN_OR_RETURN(const RecoverPlan plan, PlanRecovery(host.files, options));
-  if (plan.members.members.size() == 1 && plan.members.Find(plan.node) != nullptr) {
-    return absl::OkStatus();
-  }
-  if (const std::string live = WhyOthersAreLive(launcher, settings, plan.members, plan.node);
-      !live.empty()) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        live,
-        ", so two clusters would accept writes. Start without the flag, or stop the other "
-        "members first. To make a separate cluster of a copy, run 'lockstepctl recover' on it"));
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::filesystem::path copy, Recover(host, options));
-  log->Write(LogLevel::kWarning, "new-cluster-forced", {Field("old_files", copy.string())});
-  return absl::OkStatus();
-}
-
-bool ForcesNewCluster(const Settings& settings) {
-  return settings.etcd && settings.etcd->forces_new_cluster;
-}
-
-// Must run before the node starts, after which members can be added.
-absl::Status RecordForcing(FileSystem& files, const Settings& settings) {
-  const std::filesystem::path path = std::filesystem::path(settings.data_dir) / kForcedName;
-  if (!ForcesNewCluster(settings)) {
-    return MayExist(files, path) ? RemoveAll(files, path) : absl::OkStatus();
-  }
-  const std::string mark = ForcedMarkOf(settings.cluster_id());
-  return ReadFile(files, path).value_or("") == mark ? absl::OkStatus()
-                                                    : ReplaceFile(files, path, mark);
-}
-
 // Must run before a join or a bootstrap, which could create an empty node beside the intended data.
 absl::Status PrepareDataDirectory(Launcher& launcher, const Settings& settings) {
   const Host host = launcher.host();
@@ -168,7 +98,7 @@ absl::Status PrepareDataDirectory(Launcher& launcher, const Settings& settings) 
       return absl::FailedPreconditionError(absl::StrCat(
           settings.data_dir, ": 'lockstepctl recover' was interrupted: run it again to finish"));
     }
-    LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(launcher, settings));
+    LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(launcher, settings).status());
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, directory));
   LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
@@ -248,10 +178,9 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     return DataFailure(prepared);
   }
   LearnPeerAddress(host, settings, log);
-  if (const absl::Status forced =
-          ForcesNewCluster(*settings) ? ForceNewCluster(launcher, *settings) : absl::OkStatus();
-      !forced.ok()) {
-    return DataFailure(absl::StrCat("--force-new-cluster: ", forced.message()));
+  absl::StatusOr<std::unique_ptr<BootstrapPorts>> forced = ForceNewCluster(launcher, *settings);
+  if (!forced.ok()) {
+    return DataFailure(absl::StrCat("--force-new-cluster: ", forced.status().message()));
   }
   if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
     return DataFailure(learned);
@@ -296,6 +225,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
         return DataFailure(recorded);
       }
     }
+    forced->reset();  // the node binds these ports before it loads its data
     const std::optional<StartFailure> failure = launcher.StartNode(*settings);
     if (!failure) {
       return settings->node_id;

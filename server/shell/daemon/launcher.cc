@@ -11,6 +11,7 @@
 #include "server/shell/rpc/certificates.h"
 #include "server/shell/rpc/node_transport.h"
 #include "server/shell/rpc/port.h"
+#include "server/shell/rpc/remote_access.h"
 
 namespace lockstep::server {
 namespace {
@@ -38,7 +39,7 @@ class SystemPorts final : public BootstrapPorts {
     Address peer = settings.peer_address();
     Address client = settings.client_address();
     std::optional<StartFailure> failure = peer_listeners_.Bind(&peer, {});
-    failure = failure ? failure : client_listeners_.Bind(&client, {});
+    failure = failure || peer_methods.empty() ? failure : client_listeners_.Bind(&client, {});
     if (failure) {
       return failure;
     }
@@ -87,6 +88,10 @@ std::variant<Transports, StartFailure> SystemLauncher::OpenTransports(const Sett
       .peers = std::make_shared<ProvingTransport>(
           std::make_unique<rpc::NodeTransport>(tls->peers, settings.dns_server), *secrets),
       .clients = std::make_shared<rpc::NodeTransport>(tls->clients, settings.dns_server)};
+}
+
+bool SystemLauncher::AcceptsConnections(const std::string& address, Duration timeout) {
+  return server::AcceptsConnections(address, timeout);
 }
 
 std::variant<std::unique_ptr<BootstrapPorts>, StartFailure> SystemLauncher::Listen(

@@ -27,6 +27,7 @@ class SystemLauncher final : public Launcher {
   EventLog& log() override { return log_; }
   bool StopRequested() override { return stop_requested_(); }
   std::variant<Transports, StartFailure> OpenTransports(const Settings& settings) override;
+  bool AcceptsConnections(const std::string& address, Duration timeout) override;
   std::variant<std::unique_ptr<BootstrapPorts>, StartFailure> Listen(
       const Settings& settings, rpc::Methods peer_methods) override;
   std::optional<StartFailure> StartNode(const Settings& settings) override;

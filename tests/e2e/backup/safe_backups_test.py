@@ -45,6 +45,27 @@ def test_repeated_restores_reuse_no_revision(new_cluster, mode):
         assert int(third.retry('kv/range', {'key': b64('k')})['header']['revision']) == revision
 
 
+def test_restore_beside_a_member_of_an_earlier_one_names_the_step(new_cluster):
+    first, second, third = cluster = new_cluster(3).start()
+    cluster.put('k', 'saved')
+    snapshot = first.save_snapshot()
+
+    def restore(member):
+        member.wipe()
+        member.restore(snapshot)
+        return member
+    cluster.kill()
+    for member in cluster:
+        restore(member).start()
+    cluster.wait_converged()
+    seen = cluster.leader().put('k', 'later')
+    second.kill()
+    assert 'stop all members of the earlier restore' in restore(first).run(code=7).stderr
+    for member in (third, second):
+        restore(member)
+    assert cluster.start().leader().put('other') > seen and first.contents()['k'] == 'saved'
+
+
 def test_restore_after_a_clock_that_was_ahead(member):
     def restore(snapshot, *flags):
         member.wipe()

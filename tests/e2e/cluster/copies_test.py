@@ -1,6 +1,8 @@
 """Copied directories, empty members and --force-new-cluster neither displace nor double a live cluster."""
 
 import shutil
+import signal
+import time
 
 import pytest
 
@@ -24,7 +26,8 @@ def running(new_cluster, mode, size=3):
 
 
 def peer_urls(member):
-    return sorted(each['peerURLs'][0] for each in member.retry('cluster/member/list', {'linearizable': True})['members'])
+    members = member.retry('cluster/member/list', {'linearizable': True})['members']
+    return sorted(each['peerURLs'][0] for each in members)
 
 
 def stop_and_move(member, copies):
@@ -80,7 +83,8 @@ def test_no_step_displaces_a_member_that_answers(new_cluster):
     member.start()
     peer, client = (f'127.0.0.1:{port}' for port in free_ports(2))
     for address in (member.peer, '0.0.0.0:1'):
-        assert 'which runs' in refusal(member, f'--data-dir={copy}', f'--peer=3={peer},{client}', f'--moved-from={address}')
+        error = refusal(member, f'--data-dir={copy}', f'--peer=3={peer},{client}', f'--moved-from={address}')
+        assert 'which runs' in error
 
 
 @pytest.mark.parametrize('mode', [NATIVE, ETCD_MODE])
@@ -124,6 +128,25 @@ def test_new_cluster_is_forced_only_without_a_leader_and_only_once(new_cluster):
     first.start().put('without the flag')
     cluster.kill()
     assert peer_urls(first.start('--force-new-cluster')) == [first.peer_url]
+
+
+@pytest.mark.parametrize('stagger', [0, 0.5, 1.1])
+def test_flag_on_all_members_forces_at_most_one_cluster(new_cluster, stagger):
+    cluster = running(new_cluster, ETCD_MODE)
+    cluster.kill()
+    for member in cluster:
+        member.start('--force-new-cluster', wait=False)
+        time.sleep(stagger)
+    wait('two refusals', lambda: sum(member.process.poll() == EXIT_DATA_DIRECTORY for member in cluster) >= 2)
+
+
+def test_new_cluster_is_not_forced_beside_a_paused_member(new_cluster):
+    first, second = running(new_cluster, ETCD_MODE, 2)
+    first.kill()
+    second.process.send_signal(signal.SIGSTOP)
+    assert 'reports no status' in refusal(first, '--force-new-cluster')
+    second.kill()
+    assert first.start('--force-new-cluster').contents() == {'k': 'v'}
 
 
 @pytest.mark.parametrize('mode', [NATIVE, ETCD_MODE])
