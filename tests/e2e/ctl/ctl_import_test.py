@@ -264,6 +264,15 @@ def test_import_does_not_finish_while_the_source_changes(source, target, importe
     assert_same_data(source, target)
 
 
+def test_import_notices_a_client_that_writes_rarely(source, importer):
+    with importer.following() as job:
+        source.put('rare')
+        job.process.terminate()
+        wait('the end of the comparison', lambda: job.logged('still writes'))
+        source.put('rare')
+        assert job.finish() == 5 and job.logged('stop the clients that write there'), job.err
+
+
 def test_sighup_does_not_complete_the_import(source, target, importer):
     with importer.following(wrapper=['env', '--default-signal=HUP']) as job:  # the test itself may run under nohup
         assert job.finish(signal.SIGHUP) == 128 + signal.SIGHUP and PROGRESS_KEY in target.kvs(), job.err

@@ -382,6 +382,7 @@ Printed ImportFromCluster(const ImportOptions& options, const Context& context) 
   Terminal terminal;
   ImportGuard guard(source->get(), &target);
   CopyOptions copy = options.copy;
+  copy.quiet_period = Seconds(5);
   if (!options.allows_unprotected) {
     copy.check_write = [&guard] { return guard.Check(); };
   }

@@ -53,11 +53,12 @@ class Copier {
         return Failure();
       }
     }
-    return Synchronize(/*verify=*/true) ? Finish() : Failure();
+    return Synchronize(/*verify=*/true) && AwaitQuietPeriod() ? Finish() : Failure();
   }
 
   bool loaded_stale_mark() const { return writer_.loaded_stale_mark(); }
   bool is_finishing() const { return finishing_; }
+  void set_finishing(bool finishing) { finishing_ = finishing; }
 
  private:
   bool Succeeded(const std::optional<net::Error>& error) {
@@ -434,6 +435,7 @@ class Copier {
       return false;
     }
     changes_ += batch_.size();
+    changed_at_ = batch_.empty() ? changed_at_ : Now();
     batch_.Clear();
     return Poll();
   }
@@ -525,6 +527,22 @@ class Copier {
     return batch_.empty() || Write();
   }
 
+  // A comparison alone is too short to notice a client that writes only now and then.
+  bool AwaitQuietPeriod() {
+    const Instant end = changed_at_ + options_.quiet_period;
+    if (options_.once || Now() >= end) {
+      return true;
+    }
+    console_.Log("waiting to see whether a client still writes to the source");
+    while (Now() < end) {
+      target_.environment().Sleep(Milliseconds(100));
+      if (!Poll()) {
+        return false;
+      }
+    }
+    return true;
+  }
+
   // REQUIRES: a comparison has found no difference.
   CopyResult Finish() {
     const std::optional<std::int64_t> latest = RevisionToCatchUp();
@@ -562,6 +580,7 @@ class Copier {
   CopyMark mark_;           // for the next write
   Batch batch_;
   std::uint64_t changes_ = 0;      // written by this process
+  Instant changed_at_ = Now();     // of the last of them, or of the start
   std::uint64_t source_keys_ = 0;  // at the last comparison
   bool has_followed_ = false;      // from then on kFinish does not abort
   bool finishing_ = false;
@@ -576,9 +595,9 @@ CopyResult CopyCluster(const CopyOptions& options, net::Client& source, net::Cli
   CopyResult result = first.Run();
   // A killed import can have one write in flight, which may commit after this one has read the mark.
   if (first.loaded_stale_mark()) {
-    CopyOptions again = options;
-    again.once = options.once || first.is_finishing();
-    result = Copier(again, source, target, console).Run();
+    Copier again(options, source, target, console);
+    again.set_finishing(first.is_finishing());
+    result = again.Run();
   }
   return result;
 }

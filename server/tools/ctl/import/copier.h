@@ -37,9 +37,10 @@ class ImportConsole {
 
 struct CopyOptions {
   std::string prefix;
-  bool overwrite = false;     // replace the target's existing keys
-  bool once = false;          // finish after one copy, without following changes
-  bool keep_history = false;  // do not advance the target's revision
+  bool overwrite = false;      // replace the target's existing keys
+  bool once = false;           // finish after one copy, without following changes
+  bool keep_history = false;   // do not advance the target's revision
+  Duration quiet_period = {};  // unless `once`, the source must stay unchanged for this long
   std::size_t keys_per_request = Batch::kChangesMax;
   net::PageOptions pages = {};  // the pagination of range reads
   // Unless null, it is called before the first write to the target, and between reading any keys and writing them. An
