@@ -27,6 +27,8 @@ const char* NameOf(HealthProblem problem) {
       return "corrupt";
     case HealthProblem::kFenced:
       return "fenced";
+    case HealthProblem::kUnprotected:
+      return "unprotected";
   }
   return "unknown";
 }
@@ -44,6 +46,7 @@ std::vector<HealthProblem> HealthProblems(const v1::StatusResponse& status) {
       {HealthProblem::kLagging, status.lagging()},
       {HealthProblem::kCorruptAlarm, absl::c_any_of(status.alarms(), is_corrupt)},
       {HealthProblem::kFenced, status.standby().mode() == v1::StandbyStatus::FENCED},
+      {HealthProblem::kUnprotected, status.withholds_keys()},
   };
   std::vector<HealthProblem> problems;
   for (const auto& [problem, holds] : conditions) {

@@ -38,13 +38,14 @@ enum class HealthProblem : std::uint8_t {
   kLagging,
   kCorruptAlarm,
   kFenced,
+  kUnprotected,
 };
 // As `lockstepctl status` prints it, such as "no leader".
 const char* NameOf(HealthProblem problem);
 
 // Returns the member's problems, causes before their effects. A member is healthy if it has none.
 std::vector<HealthProblem> HealthProblems(const v1::StatusResponse& status);
-// The same from a replica's status, which has no connections and so never yields kPartitioned.
+// The same from a replica's status, which never yields kPartitioned or kUnprotected.
 std::vector<HealthProblem> HealthProblems(const Status& status, bool is_of_other_cluster);
 // Sets the fields that HealthProblems() reads, except for the members.
 void EncodeHealth(const Status& status, bool is_of_other_cluster, v1::StatusResponse* response);

@@ -1,6 +1,7 @@
 #include "server/node/base/protection.h"
 
 #include <algorithm>
+#include <string_view>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -11,6 +12,13 @@ namespace {
 
 bool HasSource(kv::ClusterMode mode) {
   return mode == kv::ClusterMode::kSeeding || mode == kv::ClusterMode::kFollowing;
+}
+
+bool HasPeerUrl(const etcdserverpb::MemberListResponse& list, std::string_view scheme) {
+  return std::ranges::any_of(list.members(), [scheme](const etcdserverpb::Member& member) {
+    return std::ranges::any_of(
+        member.peerurls(), [scheme](const std::string& url) { return url.starts_with(scheme); });
+  });
 }
 
 }  // namespace
@@ -49,6 +57,14 @@ v1::Protection ProtectionOf(const v1::ClientPort& port) {
   return protection;
 }
 
+bool EncryptsPeers(const etcdserverpb::MemberListResponse& list) {
+  return HasPeerUrl(list, "https://");
+}
+
+bool ExposesPeers(const etcdserverpb::MemberListResponse& list) {
+  return list.members_size() > 1 && HasPeerUrl(list, "http://");
+}
+
 std::string LackingProtection(const v1::Protection& original, const v1::Protection& copy) {
   std::vector<const char*> lacking;
   if (original.tls() && !copy.tls()) {
@@ -59,6 +75,9 @@ std::string LackingProtection(const v1::Protection& original, const v1::Protecti
   }
   if (original.authentication() && !copy.authentication()) {
     lacking.push_back("authentication");
+  }
+  if (original.peer_tls() && !copy.peer_tls()) {
+    lacking.push_back("TLS between members");
   }
   return absl::StrJoin(lacking, " and ");
 }

@@ -7,6 +7,7 @@
 
 #include "core/kv/standby_types.h"
 #include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/standby.pb.h"
 #include "server/node/base/settings.h"
 
@@ -17,6 +18,11 @@ v1::ClientPort ClientPortOf(const Settings& settings);
 v1::ClientPort ClientPortOf(const v1::StatusResponse& status);
 
 v1::Protection ProtectionOf(const v1::ClientPort& port);
+
+// Whether a member has a peer URL with TLS.
+bool EncryptsPeers(const etcdserverpb::MemberListResponse& list);
+// Whether members send each other plaintext.
+bool ExposesPeers(const etcdserverpb::MemberListResponse& list);
 
 // Returns what only `original` requires, such as "TLS and client certificates". Empty if the copy is as protected.
 std::string LackingProtection(const v1::Protection& original, const v1::Protection& copy);

@@ -367,6 +367,7 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_log_sync_in_flight_ns(node.dispatcher->log_syncs().InFlight(now).ns);
   response.set_stalled_percent(node.dispatcher->host_health().stalled_percent);
   response.set_failed_logins(node.dispatcher->activity().FailedLogins(now));
+  response.set_withholds_keys(node.dispatcher->withholds_keys());
   response.set_unix_time_ns(node.environment->UnixTime().ns);
   response.set_clock_offset_ns(node.dispatcher->host_health().clock_offset_ns);
   AddSharedSettings(settings, &response);

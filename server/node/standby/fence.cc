@@ -108,8 +108,8 @@ absl::Status CheckEtcdMayBeFenced(const Member& etcd, const Urls& urls) {
                             "release: free space or raise the quota, and disarm the alarm first");
 }
 
-absl::Status RaiseFence(const Member& other, std::uint64_t fence) {
-  LOCKSTEP_RETURN_IF_ERROR(other.SetFence(fence, true));
+absl::Status RaiseFence(const Member& other, std::uint64_t fence, Revision copied) {
+  LOCKSTEP_RETURN_IF_ERROR(other.SetFence(fence, true, copied));
   if (other.is_native()) {
     return absl::OkStatus();
   }

@@ -21,8 +21,8 @@ absl::Status CheckAlarmKeepsPermissions(const Member& etcd, const Urls& urls);
 // The same for all members. It also fails if an operator's next step is likely to lift the fence.
 absl::Status CheckEtcdMayBeFenced(const Member& etcd, const Urls& urls);
 
-// After a success, the other cluster refuses writes.
-absl::Status RaiseFence(const Member& other, std::uint64_t fence);
+// After a success, the other cluster refuses writes. For `copied`, see v1::FenceRequest.
+absl::Status RaiseFence(const Member& other, std::uint64_t fence, Revision copied = {});
 
 }  // namespace lockstep::server::standby
 

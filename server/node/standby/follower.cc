@@ -1,6 +1,7 @@
 #include "server/node/standby/follower.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -89,6 +90,30 @@ absl::Status EnsureOtherClusterId(const Local& local, LocalState* state) {
   return local.SetState(state, state->mode(), link);
 }
 
+// Stores what a promotion and the guard must know once the source no longer responds. Fails if another cluster may have
+// taken over: a fenced source makes no revisions, so the lag would not show that.
+absl::Status RecordSource(const Member& source, const RemoteState& theirs, LocalState* state) {
+  const absl::Status active = CheckNoOtherFence(theirs, state->fence());
+  Link link = state->link;
+  link.set_source_was_inactive(!active.ok());
+  if (active.ok()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const pb::MemberListResponse list, source.EtcdMembers());
+    std::set<std::string> urls;
+    for (const pb::Member& member : list.members()) {
+      for (const std::string& url : member.clienturls()) {
+        if (urls.size() < kUrlsMax && EndpointsOf(LinkTo(url)).ok()) {
+          urls.insert(url);
+        }
+      }
+    }
+    link.mutable_member_urls()->Assign(urls.begin(), urls.end());
+  }
+  if (link.SerializeAsString() != state->link.SerializeAsString()) {
+    LOCKSTEP_RETURN_IF_ERROR(source.local().SetState(state, state->mode(), link));
+  }
+  return active;
+}
+
 absl::Status FinishUndo(const Member& source, LocalState* state) {
   // Also if the fence is not there, since its request may still arrive. A Lockstep source will then ignore it.
   LOCKSTEP_RETURN_IF_ERROR(source.SetFence(state->fence(), false));
@@ -162,8 +187,7 @@ absl::StatusOr<Instant> Follower::Poll(const Member& source, Instant began) {
     has_stale_users_ = false;  // the snapshot has them
     return began + kRetryPause;
   }
-  // A fenced source makes no revisions, so the lag would not show that another cluster makes them.
-  LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
+  LOCKSTEP_RETURN_IF_ERROR(RecordSource(source, theirs, &state));
   LOCKSTEP_RETURN_IF_ERROR(EnsureOtherClusterId(local, &state));
   LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
   if (local.node().Now() >= next_lease_poll_) {
@@ -324,6 +348,7 @@ absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
   predecessor.set_revision(source.revision().value);
   Remember(std::move(predecessor), &link);
   link.clear_urls();
+  link.clear_member_urls();
   link.set_switchover(Link::FINISHED);
   link.set_switched_at(source.revision().value);
   return local.SetState(&state, kv::ClusterMode::kActive, link, {.at_revision = source.revision()});

@@ -145,8 +145,13 @@ absl::Status Guard::KeepLockstepFenced(const Member& other) {
   if (theirs.is_standby) {
     return Retire();  // it becomes active only by fencing its source
   }
-  if (!theirs.fences.empty()) {
-    return CheckFences(theirs.fences);
+  LOCKSTEP_RETURN_IF_ERROR(CheckFences(theirs.fences));
+  // The fence of an unfinished switchover is replaced, so that the predecessor learns of the promotion.
+  const std::uint64_t own = *predecessor_.fences().rbegin();
+  if (absl::c_any_of(theirs.fences, [own](std::uint64_t fence) {
+        return !HaveSameOwner(fence, own) || fence >= own;
+      })) {
+    return absl::OkStatus();
   }
   const absl::Status status = Fence(other);
   // Only `standby promote --force` lifts this fence. The operator has thus chosen that cluster, after this one.
@@ -179,7 +184,8 @@ absl::Status Guard::Fence(const Member& other) {
   if (now.standby.version != state_.standby.version) {
     return absl::CancelledError("the standby state has changed");
   }
-  LOCKSTEP_RETURN_IF_ERROR(RaiseFence(other, *predecessor_.fences().rbegin()));
+  LOCKSTEP_RETURN_IF_ERROR(
+      RaiseFence(other, *predecessor_.fences().rbegin(), CopiedRevision(predecessor_)));
   local_.node().log->Write(LogLevel::kWarning, "predecessor-fenced", {{"other", other.address()}});
   return absl::OkStatus();
 }
@@ -194,12 +200,12 @@ absl::Status Guard::CheckRevision(const Member& other) {
     Remember(std::move(next), &link);
     return Store(state_.mode(), link);
   }
-  return other.revision().value <= predecessor_.revision()
+  const Revision copied = CopiedRevision(predecessor_);
+  return other.revision() <= copied
              ? absl::OkStatus()
-             : absl::FailedPreconditionError(
-                   absl::StrCat("it is fenced again, but has made the revisions ",
-                                predecessor_.revision() + 1, " to ", other.revision().value,
-                                " while its fence was lifted. This cluster lacks those writes"));
+             : absl::FailedPreconditionError(absl::StrCat(
+                   "it is fenced now, but has made the revisions ", copied.Next().value, " to ",
+                   other.revision().value, ", which this cluster lacks"));
 }
 
 absl::Status Guard::Retire() {
@@ -214,6 +220,7 @@ absl::Status Guard::Retire() {
 absl::Status Guard::Yield() {
   Link link = NewLink(state_.link, {});
   link.set_last_fence(state_.fence());  // no standby can lift it
+  link.set_copied_revision(CopiedRevision(predecessor_).value);
   LOCKSTEP_RETURN_IF_ERROR(Store(kv::ClusterMode::kFenced, link));
   local_.node().log->Write(LogLevel::kError, "predecessor-promoted",
                            {{"other", predecessor_.urls(0)}});

@@ -2,6 +2,7 @@
 
 #include "absl/strings/cord.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "server/node/base/address.h"
@@ -61,7 +62,6 @@ std::string QuoteKey(std::string_view key) {
 }
 
 absl::StatusOr<Endpoints> EndpointsOf(const Link& link) {
-  constexpr int kUrlsMax = 64;
   if (link.urls().empty() || link.urls_size() > kUrlsMax) {
     return absl::InvalidArgumentError(absl::StrCat("expected 1 to ", kUrlsMax, " URLs"));
   }
@@ -88,6 +88,13 @@ bool IsReplaying(kv::ClusterMode mode, const Link& link) {
          (mode == kv::ClusterMode::kActive || mode == kv::ClusterMode::kFenced);
 }
 
+std::string DivergenceOf(const Link& link, Revision revision) {
+  return link.copied_revision() == 0 || revision.value <= link.copied_revision()
+             ? link.divergence()
+             : absl::StrCat("a promoted cluster has fenced this one, and lacks its revisions ",
+                            link.copied_revision() + 1, " to ", revision.value);
+}
+
 v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revision,
                                   const StandbyProgress::Values& progress, Instant now) {
   Link link;
@@ -95,6 +102,7 @@ v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revisi
   v1::StandbyStatus status;
   status.set_mode(ModeOf(state.mode, link));
   status.set_revision(revision.value);
+  status.set_divergence(DivergenceOf(link, revision));
   if (link.switchover() == Link::FINISHED) {
     status.set_switched_at(link.switched_at());
   }
@@ -116,7 +124,6 @@ v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revisi
   *status.mutable_urls() = link.urls();
   status.set_other_is_etcd(link.origin() == 0);
   status.set_switching(link.switchover() == Link::BEGUN || link.switchover() == Link::UNDOING);
-  status.set_divergence(link.divergence());
   if (!progress.began) {
     return status;
   }
@@ -124,6 +131,10 @@ v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revisi
   status.set_lag_ns((now - progress.caught_up_to.value_or(*progress.began)).ns);
   status.set_has_caught_up(progress.caught_up_to.has_value());
   status.set_error(progress.copy_error.empty() ? progress.poll_error : progress.copy_error);
+  if (link.source_was_inactive() && !absl::StrContains(status.error(), "taken over")) {
+    status.set_error(
+        absl::StrCat(kSourceWasInactive, status.error().empty() ? "" : "; ", status.error()));
+  }
   if (progress.compared_at) {
     status.set_compared_age_ns((now - *progress.compared_at).ns);
     status.set_compared_keys(progress.compared_keys);

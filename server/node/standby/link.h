@@ -43,6 +43,7 @@ struct Endpoints {
   std::vector<std::string> addresses;  // HOST:PORT
   bool uses_tls = false;
 };
+inline constexpr int kUrlsMax = 64;
 // InvalidArgument unless the link has valid URLs with one scheme.
 absl::StatusOr<Endpoints> EndpointsOf(const Link& link);
 
@@ -58,6 +59,13 @@ inline constexpr char kFenceWasLifted[] = "the fence was lifted";
 
 // Whether the cluster repeats its revisions in etcd. It is fenced during its own switchover.
 bool IsReplaying(kv::ClusterMode mode, const Link& link);
+
+// Returns how a cluster at `revision` is known to differ from the other one, or "".
+std::string DivergenceOf(const Link& link, Revision revision);
+
+inline constexpr char kSourceWasInactive[] =
+    "the source accepted no writes when it was last reached, so another cluster may have taken "
+    "over";
 
 v1::StandbyStatus DescribeStandby(const kv::StandbyState& state, Revision revision,
                                   const StandbyProgress::Values& progress, Instant now);

@@ -35,6 +35,13 @@ absl::Status CheckMayFollow(const LocalState& state) {
     return Refuse(
         "this cluster replays to etcd: finish that with 'lockstepctl standby switchover'");
   }
+  if (const std::string divergence = DivergenceOf(state.link, state.revision);
+      state.mode() == Mode::kFenced && !divergence.empty()) {
+    return Refuse(
+        absl::StrCat(divergence,
+                     ". A standby would lose them: keep them with 'lockstepctl snapshot save "
+                     "--allow-stale', and start the members on empty data directories"));
+  }
   if (state.mode() == Mode::kActive && state.revision > Revision{1}) {
     return Refuse(
         absl::StrCat("this cluster is at revision ", state.revision.value,
@@ -105,12 +112,22 @@ absl::Status RevokeJwts(const Local& local) {
       {.action = kv::StandbyCommand::Action::kSetAuth, .data = kv::EncodeUsersAndRoles(auth)});
 }
 
+// Returns a URL of `other` at which anything but this cluster listens, or "".
+std::string RespondingUrl(const Local& local, const Predecessor& other) {
+  for (const std::string& url : ListeningUrls(local, AllUrlsOf(other), kProbeTimeout)) {
+    if (!IsOwnCluster(Remote(LinkTo(url)).Connect(local.Within(kProbeTimeout)).status())) {
+      return url;
+    }
+  }
+  return {};
+}
+
 absl::Status CheckSourceIsLost(const Local& local, const Link& link) {
-  const std::vector<std::string> listening = ListeningUrls(local, link.urls(), kProbeTimeout);
-  return listening.empty()
+  const std::string url = RespondingUrl(local, PredecessorOf(link, 0));
+  return url.empty()
              ? absl::OkStatus()
              : Refuse(absl::StrCat(
-                   "the source responds at ", listening.front(),
+                   "the source responds at ", QuoteKey(url),
                    ", and may accept writes that this cluster would lack: use 'lockstepctl standby "
                    "switchover', or stop the source first. --force promotes anyway"));
 }
@@ -125,6 +142,7 @@ Link LinkAfterPromotion(const LocalState& state) {
   }
   for (Predecessor& predecessor : *next.link.mutable_predecessors()) {
     AddFence(next.fence(), &predecessor);
+    predecessor.set_copied_revision(state.revision.value);
     predecessor.clear_revision();
   }
   return next.link;
@@ -161,6 +179,8 @@ absl::Status Follow(const Local& local, LocalState state, const v1::LinkRequest&
   if (state.is_standby()) {
     link.set_switchover(state.link.switchover());
     link.set_seed_compacted(state.link.seed_compacted());
+    link.set_source_was_inactive(state.link.source_was_inactive());
+    *link.mutable_member_urls() = state.link.member_urls();
     return local.SetState(&state, state.mode(), link);
   }
   link.set_fence_owner(state.origin);
@@ -198,6 +218,10 @@ absl::Status Promote(const Local& local, LocalState state,
         "this cluster is fenced, and another one may have taken over its writes. If that is lost "
         "or stopped for certain, add --force");
   }
+  if (!request.force() && state.link.source_was_inactive()) {
+    return Refuse(absl::StrCat(kSourceWasInactive,
+                               ". If no cluster with this data accepts writes, add --force"));
+  }
   if (!request.force()) {
     LOCKSTEP_RETURN_IF_ERROR(CheckSourceIsLost(local, state.link));
   }
@@ -225,13 +249,10 @@ absl::Status Retire(const Local& local, LocalState state, const v1::RetireReques
     if (IsReplaying(state.mode(), link) && AreSameCluster(predecessor, PredecessorOf(link, 0))) {
       continue;
     }
-    for (const std::string& url :
-         request.force() ? std::vector<std::string>()
-                         : ListeningUrls(local, AllUrlsOf(predecessor), kProbeTimeout)) {
-      if (!IsOwnCluster(Remote(LinkTo(url)).Connect(local).status())) {
-        return Refuse(absl::StrCat("the predecessor responds at ", QuoteKey(url),
-                                   ": stop it for good first. --force retires it anyway"));
-      }
+    if (const std::string url = request.force() ? "" : RespondingUrl(local, predecessor);
+        !url.empty()) {
+      return Refuse(absl::StrCat("the predecessor responds at ", QuoteKey(url),
+                                 ": stop it for good first. --force retires it anyway"));
     }
     Forget(predecessor, &link);
     retired.push_back(predecessor.urls(0));
@@ -286,6 +307,7 @@ absl::StatusOr<v1::SourceState> Fence(const Local& local, const v1::FenceRequest
   }
   Link link = NewLink(state.link, {});
   link.set_last_fence(fence);
+  link.set_copied_revision(request.copied_revision());
   LOCKSTEP_RETURN_IF_ERROR(
       local.SetState(&state, request.lift() ? Mode::kActive : Mode::kFenced, link));
   local.node().log->Write(LogLevel::kWarning, request.lift() ? "fence-lifted" : "fenced");

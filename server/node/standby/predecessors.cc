@@ -11,6 +11,7 @@ namespace lockstep::server::standby {
 Predecessor PredecessorOf(const Link& link, std::uint64_t fence) {
   Predecessor predecessor;
   *predecessor.mutable_urls() = link.urls();
+  *predecessor.mutable_member_urls() = link.member_urls();
   predecessor.set_cluster_id(link.cluster_id());
   predecessor.set_origin(link.origin());
   predecessor.add_fences(fence);
@@ -29,6 +30,11 @@ bool IsReplayTarget(const Predecessor& predecessor, kv::ClusterMode mode, const 
 bool IsOfLineage(const Predecessor& predecessor, std::uint64_t fence) {
   return absl::c_any_of(predecessor.fences(),
                         [fence](std::uint64_t own) { return HaveSameOwner(own, fence); });
+}
+
+Revision CopiedRevision(const Predecessor& predecessor) {
+  const auto [low, high] = std::minmax({predecessor.revision(), predecessor.copied_revision()});
+  return Revision{low != 0 ? low : high};
 }
 
 void AddFence(std::uint64_t fence, Predecessor* predecessor) {
@@ -63,9 +69,11 @@ void Forget(const Predecessor& predecessor, Link* link) {
 
 Urls AllUrlsOf(const Predecessor& predecessor) {
   Urls urls = predecessor.urls();
-  for (const std::string& url : predecessor.client_urls()) {
-    if (!absl::c_linear_search(urls, url)) {
-      *urls.Add() = url;
+  for (const Urls* more : {&predecessor.member_urls(), &predecessor.client_urls()}) {
+    for (const std::string& url : *more) {
+      if (!absl::c_linear_search(urls, url)) {
+        *urls.Add() = url;
+      }
     }
   }
   return urls;

@@ -19,6 +19,8 @@ bool AreSameCluster(const Predecessor& a, const Predecessor& b);
 bool IsReplayTarget(const Predecessor& predecessor, kv::ClusterMode mode, const Link& link);
 // Whether this cluster or an earlier one of its lineage has raised `fence`.
 bool IsOfLineage(const Predecessor& predecessor, std::uint64_t fence);
+// Returns the last of its revisions that this cluster has, or 0 if that is not known.
+Revision CopiedRevision(const Predecessor& predecessor);
 
 // Makes `fence` the one that is raised from now on.
 void AddFence(std::uint64_t fence, Predecessor* predecessor);
@@ -26,7 +28,7 @@ void AddFence(std::uint64_t fence, Predecessor* predecessor);
 void Remember(Predecessor predecessor, Link* link);
 void Forget(const Predecessor& predecessor, Link* link);
 
-// Returns the URLs, and then those of the clients' addresses.
+// Returns the URLs, and then those that its members advertise and that its clients use.
 Urls AllUrlsOf(const Predecessor& predecessor);
 
 }  // namespace lockstep::server::standby

@@ -39,7 +39,18 @@ absl::Status CheckStandbyProtection(const Member& source, Link* link) {
                        " does not: restart each member with ", HowToProtect(required)));
     }
   }
-  return absl::OkStatus();
+  const ServiceContext& node = source.local().node();
+  if (node.settings->peers_use_tls() || node.links().empty() ||
+      node.settings->standby_allow_unprotected) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const pb::MemberListResponse list, source.EtcdMembers());
+  return EncryptsPeers(list)
+             ? absl::FailedPreconditionError(
+                   "the source has TLS between its members, but this cluster does not: restart "
+                   "each member with peer-cert-file, peer-key-file and peer-trusted-ca-file; or "
+                   "with standby-allow-unprotected, if the data may be exposed")
+             : absl::OkStatus();
 }
 
 absl::Status RecordProtection(const Member& source, LocalState* state) {
@@ -70,8 +81,15 @@ absl::Status CheckReplayProtection(const Member& etcd, const Link& link) {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, etcd.State());
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<MemberPort> ports, OtherPorts(local, link));
+  required.set_peer_tls(required.tls() && settings.peers_use_tls());
+  bool exposes_peers = false;
+  if (required.peer_tls()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const pb::MemberListResponse list, etcd.EtcdMembers());
+    exposes_peers = ExposesPeers(list);
+  }
   for (const MemberPort& each : ports) {
     v1::Protection offered = ProtectionOf(each.port);
+    offered.set_peer_tls(!exposes_peers);
     offered.set_authentication(theirs.auth.is_enabled);
     if (const std::string lacking = LackingProtection(required, offered); !lacking.empty()) {
       return absl::FailedPreconditionError(

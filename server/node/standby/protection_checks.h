@@ -18,7 +18,7 @@ absl::Status CheckStandbyProtection(const Member& source, Link* link);
 absl::Status RecordProtection(const Member& source, LocalState* state);
 
 // FailedPrecondition if `etcd`, at the URLs of `link`, admits clients that this cluster refuses. Call it after each
-// connection, before the first write. It makes a TLS handshake with each URL.
+// connection, before the first write, and then periodically. It makes a TLS handshake with each URL.
 absl::Status CheckReplayProtection(const Member& etcd, const Link& link);
 
 }  // namespace lockstep::server::standby

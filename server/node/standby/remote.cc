@@ -258,11 +258,12 @@ absl::StatusOr<LeaseTtls> Member::TimesToLive(const std::vector<LeaseId>& ids) c
   return ttls;
 }
 
-absl::Status Member::SetFence(std::uint64_t fence, bool is_raised) const {
+absl::Status Member::SetFence(std::uint64_t fence, bool is_raised, Revision copied) const {
   if (is_native_) {
     v1::FenceRequest request;
     request.set_fence(fence);
     request.set_lift(!is_raised);
+    request.set_copied_revision(copied.value);
     return Call<v1::SourceState>("/lockstep.v1.Standby/Fence", request).status();
   }
   pb::AlarmRequest request;

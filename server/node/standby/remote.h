@@ -83,7 +83,8 @@ class Member {
   absl::StatusOr<pb::StatusResponse> EtcdStatus() const;
   absl::StatusOr<pb::MemberListResponse> EtcdMembers() const;
 
-  absl::Status SetFence(std::uint64_t fence, bool is_raised) const;
+  // For `copied`, see v1::FenceRequest.
+  absl::Status SetFence(std::uint64_t fence, bool is_raised, Revision copied = {}) const;
   // Returns the compacted revision if it is above `known`, and otherwise `known`. REQUIRES: known <= revision().
   absl::StatusOr<Revision> CompactedRevision(Revision known) const;
   // Reads keys as of `revision`. REQUIRES: revision <= revision().

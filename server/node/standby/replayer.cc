@@ -19,6 +19,8 @@ constexpr Duration kIdlePauseMin = Milliseconds(2);
 constexpr Duration kIdlePauseMax = Milliseconds(100);
 constexpr Duration kRenewalInterval = Milliseconds(250);
 constexpr Duration kHandOverUndoTimeout = Seconds(10);
+// etcd logs a warning for each check of a port that requires certificates.
+constexpr Duration kProtectionCheckInterval = Seconds(10);
 // The default of etcd's --max-txn-ops.
 constexpr std::size_t kEtcdOperationsMax = 128;
 
@@ -87,6 +89,7 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
   LOCKSTEP_RETURN_IF_ERROR(EtcdLeaseRenewer().RenewDue(etcd));
   LOCKSTEP_RETURN_IF_ERROR(CheckIsolated(local, ReplayTargetOf(link)));
   LOCKSTEP_RETURN_IF_ERROR(CheckReplayProtection(etcd, link));
+  next_protection_check_ = local.node().Now() + kProtectionCheckInterval;
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, etcd.State());
   for (const std::uint64_t fence : theirs.fences) {
     if (!IsOfLineage(ReplayTargetOf(link), fence)) {
@@ -147,6 +150,11 @@ absl::StatusOr<Instant> Replayer::Poll(const Local& local) {
         return absl::UnavailableError("etcd is fenced");
       }
       their_auth_ = theirs.auth;
+      // A member other than the connected one may have been restarted with less.
+      if (began >= next_protection_check_) {
+        LOCKSTEP_RETURN_IF_ERROR(CheckReplayProtection(etcd, remote_.link()));
+        next_protection_check_ = began + kProtectionCheckInterval;
+      }
       LOCKSTEP_RETURN_IF_ERROR(CopyLeases(etcd));
       LOCKSTEP_RETURN_IF_ERROR(CopyCompaction(etcd));
       MeasureLag(began, revision, replayed_);

@@ -54,6 +54,7 @@ class Replayer final : public Worker {
   std::optional<std::pair<kv::AuthRow, kv::AuthRow>> compared_auth_;
   Revision compacted_;
   Instant next_upkeep_;
+  Instant next_protection_check_;
   Duration idle_pause_;
   std::unique_ptr<net::Task> renewer_;  // declared last, because it uses the other members
 };

@@ -62,6 +62,7 @@ CheckFailures FailuresOf(const std::optional<Status>& status, bool cluster_match
       case HealthProblem::kPartitioned:
       case HealthProblem::kLagging:
       case HealthProblem::kFenced:
+      case HealthProblem::kUnprotected:
         fail(failures.linearizable_read, absl::StrCat("the member is ", NameOf(problem)));
         break;
     }

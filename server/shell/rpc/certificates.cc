@@ -3,6 +3,7 @@
 #include <ctime>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "net/tls.h"
 #include "server/shell/rpc/remote_access.h"
@@ -15,11 +16,14 @@ constexpr std::chrono::seconds kInspectionInterval(10);
 constexpr std::int64_t kExpiryWarningIntervalSeconds = 86'400;
 constexpr Duration kTlsWarningInterval = Seconds(10);
 
-absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
-                                                        rpc::TlsServerSettings settings) {
-  absl::StatusOr<std::unique_ptr<rpc::TlsServer>> tls = rpc::TlsServer::Load(std::move(settings));
+absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting, const char* ca_setting,
+                                                        const rpc::TlsServerSettings& settings) {
+  absl::StatusOr<std::unique_ptr<rpc::TlsServer>> tls = rpc::TlsServer::Load(settings);
   if (!tls.ok()) {
-    return absl::InvalidArgumentError(absl::StrCat(setting, ": ", tls.status().message()));
+    const bool is_of_ca = settings.client_ca_file != settings.cert_file &&
+                          absl::StartsWith(tls.status().message(), settings.client_ca_file + ":");
+    return absl::InvalidArgumentError(
+        absl::StrCat(is_of_ca ? ca_setting : setting, ": ", tls.status().message()));
   }
   return tls;
 }
@@ -80,7 +84,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.requires_client_cert = settings.client_cert_auth || !settings.trusted_ca_file.empty();
     tls.is_self_signed = settings.auto_tls;
     LOCKSTEP_ASSIGN_OR_RETURN(certificates->clients_.tls,
-                              LoadFor(certificates->clients_.setting, tls));
+                              LoadFor(certificates->clients_.setting, "trusted-ca-file", tls));
   }
   if (settings.peers_use_tls()) {
     tls.policy = PolicyOf(settings, settings.peer_certificates);
@@ -89,7 +93,8 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.client_ca_file = settings.peer_trusted_ca_file;
     tls.requires_client_cert = !settings.peer_auto_tls;
     tls.is_self_signed = settings.peer_auto_tls;
-    LOCKSTEP_ASSIGN_OR_RETURN(certificates->peers_.tls, LoadFor(certificates->peers_.setting, tls));
+    LOCKSTEP_ASSIGN_OR_RETURN(certificates->peers_.tls,
+                              LoadFor(certificates->peers_.setting, "peer-trusted-ca-file", tls));
     certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(certificates->outgoing_, OutgoingTls::Load(settings));

@@ -77,6 +77,15 @@ v1::Protection WeakestPort(const ImportGuard::Cluster& cluster) {
   return weakest;
 }
 
+net::Outcome<etcdserverpb::MemberListResponse> MembersOf(const ImportGuard::Cluster& cluster) {
+  net::Caller caller(cluster.client->options(), &cluster.client->environment(),
+                     net::MakeGrpcTransport(cluster.client->options()));
+  net::Caller::Call call(caller, {}, net::Caller::Route::kAnyMember);
+  return caller.Invoke<etcdserverpb::MemberListResponse>(
+      call, {"/etcdserverpb.Cluster/MemberList", net::Idempotency::kReadOnly},
+      etcdserverpb::MemberListRequest());
+}
+
 // Makes a call without a login. A method that the cluster lacks fails at once.
 template <class Response>
 net::Outcome<Response> CallWithoutUser(ImportGuard::Cluster& cluster, std::string_view path,
@@ -133,8 +142,18 @@ net::Outcome<bool> HasAuthentication(ImportGuard::Cluster& cluster) {
 
 net::Outcome<std::string> ImportGuard::FindLacking() {
   if (!required_) {
-    required_ = StrongestPort(source_.client->options());
-    offered_ = required_->tls() ? WeakestPort(target_) : v1::Protection();
+    v1::Protection required = StrongestPort(source_.client->options());
+    if (required.tls()) {
+      offered_ = WeakestPort(target_);
+      const auto theirs = MembersOf(source_);
+      const auto ours = MembersOf(target_);
+      if (!theirs.done() || !ours.done()) {
+        return *(theirs.done() ? ours : theirs).error();
+      }
+      required.set_peer_tls(EncryptsPeers(theirs.value()));
+      offered_.set_peer_tls(!ExposesPeers(ours.value()));
+    }
+    required_ = required;
   }
   if (!required_->authentication()) {
     const net::Outcome<bool> theirs = HasAuthentication(source_);

@@ -39,7 +39,8 @@ constexpr char kFooter[] =
     "import: only partly done\n"
     "  6  done, but writing the result to standard output failed\n"
     "  7  doctor: warnings only\n"
-    "  8  doctor: critical findings; status: a node has no leader, is fenced, has the alarm "
+    "  8  doctor: critical findings; status: a node has no leader, is fenced or unprotected, has "
+    "the alarm "
     "CORRUPT, or has another cluster's data\n"
     "  9  standby switchover: it had finished earlier, and nothing has moved\n"
     "lock and elect exit with the status of their command.\n";

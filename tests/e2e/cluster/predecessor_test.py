@@ -90,8 +90,8 @@ def test_other_alarm_does_not_lift_the_fence(etcd, standby):
 def test_full_etcd_is_fenced_only_if_the_fence_will_stay(etcd, standby):
     set_alarm(etcd, 'ACTIVATE', 'NOSPACE', 1)
     if etcd_version() < (3, 6):
-        for flags in (['--dry-run'], []):
-            assert 'NOSPACE' in switch_over(standby, *flags, code=4).stderr
+        for flag in ('--dry-run', '--yes'):
+            assert 'NOSPACE' in switch_over(standby, flag, code=4).stderr
         disarm(etcd)
     switch_over(standby)
     assert refuses_writes(etcd)
@@ -137,6 +137,27 @@ def test_source_that_returns_after_a_promotion_is_fenced(standby, kind, request)
     wait_guarded(standby)
 
 
+def test_source_that_was_followed_through_a_proxy_stays_guarded(etcd, standby):
+    link = Link(etcd)
+    follow(standby, link.url)
+    switch_over(standby)
+    link.proxy.cut()
+    standby.restart().cluster.leader()
+    disarm(etcd)
+    wait('the fence', lambda: refuses_writes(etcd))
+    wait_guarded(standby)
+
+
+def test_source_is_not_lost_while_an_unnamed_member_runs(new_cluster, standby):
+    source = new_cluster(3).start()
+    write_history(source.leader())
+    follow(standby, source[1].client_url)
+    source[1].kill()
+    assert 'the source responds' in standby.ctl('standby', 'promote', code=4).stderr
+    standby.ctl('standby', 'promote', '--force')
+    assert_only_writer(standby, source.leader())
+
+
 def test_second_promoted_standby_is_reported(source, standby, new_cluster):
     second = new_cluster().start().leader()
     follow(second, source.client_url)
@@ -146,9 +167,45 @@ def test_second_promoted_standby_is_reported(source, standby, new_cluster):
     wait_problem(second, 'another standby')
 
 
+def assert_keeps_writes(fenced, active, revision):
+    wait('the divergence', lambda: 'DIVERGED' in fenced.ctl('standby', 'status', code=None).stdout)
+    assert 'standby-diverged' in fenced.ctl('doctor', code=8).stdout
+    assert f'revisions {revision} to ' in follow(fenced, active.client_url, code=4).stderr
+    assert fenced.call('kv/range', {'key': b64('stray'), 'serializable': True, 'revision': revision})['kvs']
+
+
+def test_writes_that_a_promotion_leaves_behind_are_reported_and_kept(source, standby):
+    standby.stop()
+    stray = source.put('stray')
+    source.stop()
+    standby.restart().cluster.leader().ctl('standby', 'promote')
+    source.restart()
+    wait_problem(standby, f'revisions {stray} to {stray}')
+    assert_keeps_writes(source, standby, stray)
+
+
+def test_standby_is_not_promoted_after_another_has_taken_over(source, standby, new_cluster):
+    reserve = new_cluster().start().leader()
+    follow(reserve, source.client_url)
+    switch_over(standby)
+    wait('the error', lambda: 'taken over' in standby_status(reserve)['last_error'])
+    source.kill()
+    reserve.restart().cluster.leader()
+    assert 'taken over' in reserve.ctl('standby', 'promote', code=4).stderr
+    assert 'taken over' in standby_status(reserve)['last_error']
+
+    standby.kill()
+    source.restart().cluster.leader().ctl('standby', 'promote', '--force')
+    wait('the end of the error', lambda: not standby_status(reserve)['last_error'])
+    source.kill()
+    reserve.ctl('standby', 'promote')
+
+
 def test_cluster_yields_to_a_predecessor_that_is_promoted_later(source, standby):
     switch_over(standby)
+    stray = standby.put('stray')
     source.ctl('standby', 'promote', '--force')
+    assert_keeps_writes(standby, source, stray)
     assert_only_writer(source, standby)
 
 

@@ -401,6 +401,16 @@ def test_wrong_clock(cluster):
 
 
 @scenario
+def test_wrong_clock_of_all_members(cluster):
+    clock = WallClock(cluster.directory)
+    clock.shift(-86400)
+    cluster.launch(nodes=[1], env=clock.env)
+    wait('the finding', lambda: 'behind that of this machine' in cluster.try_ctl('doctor').stdout)
+    clock.shift(0)
+    cluster.expect_no_finding()
+
+
+@scenario
 def test_failed_logins(cluster):
     cluster.launch(FAST_BCRYPT, nodes=[1])
     cluster.enable_auth()

@@ -7,7 +7,8 @@ import pytest
 
 from harness import AUTHORITY, ETCD_MODE, REAL_ETCD, TIMING, b64, rpc, wait
 from harness.auth import FAST_BCRYPT, enable_auth, log_in, password, user_flag
-from harness.standby import follow, grant, is_fenced, leases, standby_status, switch_over, wait_identical
+from harness.standby import (change_ports, follow, grant, is_fenced, leases, standby_status, switch_over, urls,
+                             wait_identical, wait_status)
 
 ETCD_TIMING = ['--heartbeat-interval=30', '--election-timeout=300']
 ALLOW = '--standby-allow-unprotected=on'
@@ -41,6 +42,9 @@ class Pki:
     def following(self):
         return [f'--standby-trusted-ca-file={self.pem("ca")}', f'--standby-cert-file={self.pem("client")}',
                 f'--standby-key-file={self.key("client")}']
+
+    def peering(self):
+        return [flag.replace('--', '--peer-', 1) for flag in self.serving()]
 
     def importing(self, source):
         return ['import', '--once', '--overwrite', f'--from={source.client_url}', f'--from-cacert={self.pem("ca")}',
@@ -117,6 +121,18 @@ def test_follow_needs_the_protection_of_the_source_on_every_member(etcd, pki, ne
     assert restart_open(weak, ALLOW).retry('kv/range', SECRET)['kvs']
 
 
+def test_copy_needs_the_tls_between_the_members_of_its_source(pki, new_cluster):
+    source = pki.connect(new_cluster()).start(*pki.serving(), *pki.peering()).leader()
+    source.put('secret')
+    cluster = pki.connect(new_cluster(2, flags=TIMING + pki.following() + pki.serving())).start()
+    cluster.leader()
+    assert 'TLS between' in follow(cluster, source.client_url, code=4).stderr
+    assert 'TLS between' in cluster.ctl(*pki.importing(source), code=4).stderr
+    cluster.kill()
+    cluster.start(*pki.peering()).leader()
+    follow(cluster, source.client_url)
+
+
 def test_plaintext_listener_beside_tls_is_open(etcd, pki, new_cluster):
     member = pki.connect(new_cluster(1, ETCD_MODE))[1]
     settings = ','.join(flag.removeprefix('--') for flag in pki.following())
@@ -136,6 +152,7 @@ def test_open_standby_needs_the_setting(etcd, pki, member):
     with pytest.raises(grpc.RpcError, match=WITHHELD):
         rpc.Client(member, wait=False).channel.unary_unary('/lockstep.v1.Standby/Switchover')(b'')
     assert 'standby-allow-unprotected' in member.ctl('doctor', code=None).stdout
+    wait('the status', lambda: 'unprotected, standby' in member.ctl('status', code=8).stdout)
     revision = etcd.put('later')
     wait('the copy', lambda: standby_status(member)['revision'] == revision)
 
@@ -224,11 +241,34 @@ def test_import_ends_once_the_source_enables_authentication(new_cluster, member)
     assert 'secret' not in member.kvs()
 
 
+def test_replay_pauses_while_any_member_of_etcd_is_open(pki, new_cluster, member):
+    etcd = pki.connect(new_cluster(3, REAL_ETCD, flags=ETCD_TIMING)).start(*pki.serving(), '--client-cert-auth=true')
+    etcd.leader().put('secret')
+    pki.connect(member.cluster).start(*pki.serving(), *pki.following()).leader()
+    follow(member, urls(etcd))
+    switch_over(member)
+    change_ports(etcd)
+    member.ctl('standby', 'replay', '--to', urls(etcd))
+    wait_status(member, data='equal')
+
+    def has_paused():
+        return 'requires client certificates, but in etcd' in standby_status(member)['last_error']
+    protected = etcd[3].process.args
+    etcd[3].kill()
+    etcd[3].spawn(*(word for word in protected if not word.startswith(('--trusted-ca-file', '--client-cert-auth'))))
+    wait('the pause', has_paused, backoff=True)
+    member.put('later')
+    assert has_paused() and 'later' not in etcd.leader().kvs()
+    etcd[3].kill()
+    etcd[3].spawn(*protected)
+    wait('the replay', lambda: 'later' in etcd.leader().kvs(), backoff=True)
+
+
 def test_switchover_checks_the_certificates(etcd, pki, member):
     pki.connect(member.cluster, servers='other').start(*pki.serving('foreign'), *pki.following()).leader()
     follow(member, etcd.client_url)
-    for flags in (['--dry-run'], []):
-        assert '--accept server-ca ' in switch_over(member, *flags, code=4).stderr
+    for flag in ('--dry-run', '--yes'):
+        assert '--accept server-ca ' in switch_over(member, flag, code=4).stderr
 
     pki.files.join('both', 'ca', 'other')
     pki.connect(member.cluster)

@@ -224,6 +224,7 @@ def test_error_names_the_unusable_file_and_the_cause(member, files):
                               ('client-crl', 'ca.pem', 'revocation list')):
         error = member.run(*SERVER, '--trusted-ca-file=ca.pem', f'--{flag}-file={name}', '--check-config', code=2)
         assert f'{name}:' in error.stderr and cause in error.stderr
+    assert 'trusted-ca-file: utf16:' in member.run(*SERVER, '--trusted-ca-file=utf16', '--check-config', code=2).stderr
     valid = member.run(*SERVER, '--cert-file=spaced', '--check-config')
     assert valid.stdout + valid.stderr == 'The configuration is valid.\n'
     assert not member.data_dir.exists()

@@ -128,7 +128,7 @@ std::string DescribeMode(const StandbyStatus& status) {
     case StandbyStatus::FOLLOWING:
       return "following: serves only serializable reads and watches";
     case StandbyStatus::FENCED:
-      return "fenced: serves only reads of a given revision";
+      return "fenced: serves only serializable reads of a given revision";
     case StandbyStatus::REPLAYING:
       return "replaying: accepts writes, and repeats them in etcd";
     default:
@@ -175,7 +175,9 @@ Json StandbyJson(const StandbyStatus& status) {
     json.Raw("predecessors", JsonArray(status.predecessors(), &PredecessorJson));
   }
   if (status.urls().empty()) {
-    return json;
+    return status.divergence().empty()
+               ? json
+               : json.Text("data", "diverged").Bytes("divergence", status.divergence());
   }
   json.Raw("urls", JsonArray(status.urls(), &JsonString))
       .Text("other_kind", status.other_is_etcd() ? "etcd" : "lockstep")
@@ -224,6 +226,8 @@ Printed PrintStandby(const StandbyOutcome& outcome, bool json, const std::string
           {"lag", absl::StrCat(status.has_caught_up() ? "at most " : "not caught up for ",
                                FormatDuration({status.lag_ns()}))});
     }
+  }
+  if (!status.urls().empty() || !status.divergence().empty()) {
     rows.push_back({"data", DescribeComparison(status)});
   }
   for (const StandbyStatus::Predecessor& predecessor : status.predecessors()) {
@@ -545,7 +549,8 @@ class PromoteStandbyCommand final : public Command {
   void DeclareFlags(CLI::App& app) override {
     app.add_flag("--yes", is_confirmed_, "Do not prompt for a confirmation on a terminal.");
     app.add_flag("--force", forces_,
-                 "Promote a standby whose source responds, or a fenced cluster.");
+                 "Promote a fenced cluster, or a standby whose source responds or was fenced by "
+                 "another cluster.");
     app.footer(
         "The last writes of the source may be lost. If it comes back, this cluster fences it.");
   }

@@ -101,7 +101,7 @@ bool IsOutOfService(const EndpointStatus& response) {
          std::ranges::any_of(HealthProblems(*response.status), [](HealthProblem problem) {
            return problem == HealthProblem::kNoLeader || problem == HealthProblem::kFenced ||
                   problem == HealthProblem::kOtherCluster ||
-                  problem == HealthProblem::kCorruptAlarm;
+                  problem == HealthProblem::kCorruptAlarm || problem == HealthProblem::kUnprotected;
          });
 }
 

@@ -96,6 +96,24 @@ void CheckClock(const v1::StatusResponse& status, Findings* found) {
   }
 }
 
+// Members cannot notice an error that all their clocks share.
+void CheckSharedClock(const Survey& survey, const v1::StatusResponse& view, Findings* found) {
+  constexpr Duration kDifferenceMax = Seconds(600);  // far longer than a survey takes
+  const double seconds =
+      (static_cast<double>(view.unix_time_ns()) - static_cast<double>(view.clock_offset_ns()) -
+       static_cast<double>(survey.unix_time.ns)) /
+      1e9;
+  if (view.unix_time_ns() != 0 && survey.unix_time != Duration() &&
+      std::abs(seconds) * 1e9 > static_cast<double>(kDifferenceMax.ns)) {
+    found->push_back(
+        {&findings::kWrongClock, 0,
+         absl::StrCat("the members' wall clocks are ",
+                      absl::StrFormat("%.0f s ", std::abs(seconds)),
+                      seconds > 0 ? "ahead of" : "behind", " that of this machine"),
+         "Check them and this machine's with 'timedatectl', and run NTP. No restart is needed."});
+  }
+}
+
 void CheckCertificates(const v1::StatusResponse& status, Findings* found) {
   constexpr std::int64_t kCentury = std::int64_t{100} * 365 * 86'400;  // a Duration holds no more
   for (const v1::CertificateExpiry& certificate : status.certificates()) {
@@ -188,19 +206,20 @@ void CheckStandby(const v1::StandbyStatus& standby, Findings* found) {
   }
   for (const v1::StandbyStatus::Predecessor& predecessor : standby.predecessors()) {
     if (!predecessor.problem().empty()) {
-      found->push_back(
-          {&findings::kPredecessorUnfenced, 0,
-           absl::StrCat("this cluster cannot rule out writes at its predecessor ",
-                        Quoted(absl::StrJoin(predecessor.urls(), ",")), ": ",
-                        Quoted(predecessor.problem())),
-           "Let this cluster reach it, or stop it for good and run 'lockstepctl standby retire' "
-           "(standby.md)."});
+      found->push_back({&findings::kPredecessorUnfenced, 0,
+                        absl::StrCat("this cluster cannot rule out writes at its predecessor ",
+                                     Quoted(absl::StrJoin(predecessor.urls(), ",")), ": ",
+                                     Quoted(predecessor.problem())),
+                        "Let this cluster reach it. Or save any writes that only it has, stop it "
+                        "for good, and run 'lockstepctl standby retire' "
+                        "(standby.md)."});
     }
   }
   if (!standby.divergence().empty()) {
     found->push_back(
         {&findings::kStandbyDiverged, 0,
-         absl::StrCat("this cluster differs from ", other,
+         absl::StrCat("this cluster differs from ",
+                      standby.urls().empty() ? "the active one" : other,
                       ", and nothing is copied: ", Quoted(standby.divergence())),
          "Decide which of the two has the right data, and fill the other one again (standby.md)."});
   } else if (standby.lag_ns() > kStandbyLag.ns) {
@@ -317,6 +336,7 @@ Findings CheckMembers(const Survey& survey) {
       CheckDiagnostics(*response.status, &found);
     }
   }
+  CheckSharedClock(survey, *view, &found);
   CheckAlarms(*view, &found);
   CheckStandby(view->standby(), &found);
   CheckPeerPorts(members, &found);

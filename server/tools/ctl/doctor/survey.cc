@@ -119,7 +119,9 @@ std::vector<const v1::StatusResponse*> Survey::MemberStatuses() const {
 
 Survey QueryEndpoints(net::Client& client, const std::vector<std::string>& endpoints,
                       Duration timeout) {
-  Survey survey{.began = client.environment().Now(), .responses = {}};
+  Survey survey{.began = client.environment().Now(),
+                .responses = {},
+                .unix_time = client.environment().UnixTime()};
   for (const std::string& endpoint : endpoints) {
     survey.responses.push_back({.endpoint = endpoint, .status = std::nullopt, .reason = ""});
   }

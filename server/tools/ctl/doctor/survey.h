@@ -30,6 +30,7 @@ net::Error EndpointError(const EndpointStatus& response);
 struct Survey {
   Instant began;
   std::vector<EndpointStatus> responses;
+  Duration unix_time = {};  // this machine's wall clock at `began`
 
   // Returns the most authoritative status: from the leader with the highest term, else from the node with the highest
   // term and the longest log. Among several clusters, the one with the most responses wins. Null if no node responded.
