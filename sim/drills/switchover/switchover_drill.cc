@@ -338,6 +338,8 @@ class SwitchoverDrill {
             [&] { return clusters_.Newest(1)->replica().machine().revision() >= lost; });
     clusters_.Separate(true);
     clusters_.KillAll(0);
+    // No message outlasts a restore of the disks. A heartbeat would carry a digest of the lost writes.
+    clusters_.AwaitMessages();
     clusters_.ledger().Ignore(0, true);
     for (std::size_t i = 0; i < copies.size(); ++i) {
       clusters_.Node(i).disk().RevertTo(copies[i]);

@@ -225,6 +225,8 @@ void TwoClusters::Separate(bool is_separated) {
                is_separated);
 }
 
+void TwoClusters::AwaitMessages() { RunFor(std::max(network().last_arrival(), now()) - now()); }
+
 void TwoClusters::KillAll(Site site) {
   for (SimNode* const node : Members(site)) {
     node->Kill();

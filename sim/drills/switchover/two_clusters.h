@@ -47,6 +47,8 @@ class TwoClusters : public Deployment {
   // Runs until all faults have ended.
   void EndFaults();
   void Separate(bool is_separated);
+  // Runs until the messages in flight have arrived.
+  void AwaitMessages();
   // The members stay down until StartAll().
   void KillAll(Site site);
   void StartAll(Site site);
