@@ -67,7 +67,8 @@ class CorruptionDrill : public OfflineDrill {
         files.ok() && random().Chance(1, 2)) {
       // A downgrade to release 0.1 is refused for most clusters.
       constexpr storage::Release kReleases[] = {storage::Release::k01, storage::Release::k02,
-                                                storage::Release::k03, storage::Release::k04};
+                                                storage::Release::k03, storage::Release::k04,
+                                                storage::Release::k05};
       storage::LowerNodeFiles(*std::move(files), kReleases[random().Below(std::size(kReleases))])
           .IgnoreError();
     }

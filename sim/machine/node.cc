@@ -242,7 +242,6 @@ void SimNode::MakePerfect() {
 // Downgrades the files to the release that the previous process emulated, so that faults in this start hit their
 // migration. Corrupt files stay unchanged.
 void SimNode::DowngradeFiles() {
-  if (settings_.upgrade == 6) return;  // release 0.5 has the present formats
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
       "", machine_.vfs.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
       static_cast<std::uint64_t>(settings_.page_bytes));
@@ -250,7 +249,8 @@ void SimNode::DowngradeFiles() {
       storage::LowerNodeFiles(*std::move(files), BeganWithFirstRelease()  ? storage::Release::k01
                                                  : settings_.upgrade == 3 ? storage::Release::k02
                                                  : settings_.upgrade == 4 ? storage::Release::k03
-                                                                          : storage::Release::k04)
+                                                 : settings_.upgrade == 5 ? storage::Release::k04
+                                                                          : storage::Release::k05)
           .ok()) {
     world_.probes.Count(Probe::kOldFormatFilesFound);
     Notify(&NodeListener::FilesDowngraded);

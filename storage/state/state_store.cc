@@ -428,13 +428,15 @@ absl::Status StateStore::Impl::Lower(Release release) {
   const Format& format = release == Release::k01   ? StateFormat3()
                          : release == Release::k02 ? StateFormat6()
                          : release == Release::k03 ? StateFormat7()
-                                                   : StateFormat8();
+                         : release == Release::k04 ? StateFormat8()
+                                                   : StateFormat9();
   if (format_->version <= format.version) {
     return absl::OkStatus();
   }
   if (release >= Release::k03 &&
-      stored_.membership.membership.rules >
-          (release == Release::k03 ? raft::kRulesOfRelease03 : raft::kRulesOfRelease04)) {
+      stored_.membership.membership.rules > (release == Release::k03   ? raft::kRulesOfRelease03
+                                             : release == Release::k04 ? raft::kRulesOfRelease04
+                                                                       : raft::kRulesOfRelease05)) {
     return absl::FailedPreconditionError(writer_->path() +
                                          ": the cluster version is too high for that release");
   }

@@ -54,7 +54,7 @@ namespace lockstep::storage {
 inline constexpr std::uint64_t kForeignLockMsMax = 60'000;
 
 // The format above: state.db's `user_version`.
-inline constexpr std::uint64_t kStateFormatVersion = 9;
+inline constexpr std::uint64_t kStateFormatVersion = 10;
 
 // A checkpoint with this many bytes of values writes them to a value file (storage/state/value_file.h).
 inline constexpr std::uint64_t kValueFileBytesMin = 1 << 20;
@@ -78,7 +78,7 @@ struct StateSpace {
   std::uint64_t dead_bytes = 0;
 };
 
-enum class Release : std::uint8_t { k01, k02, k03, k04 };
+enum class Release : std::uint8_t { k01, k02, k03, k04, k05 };
 
 // The steps of a start, in this order: Open(); Create() if is_new(), else Load() or
 // LoadMachine(); StartWriting(); then any number of the rest. Nothing before StartWriting() changes

@@ -88,9 +88,16 @@ const Format& StateFormat8() {
   return format;
 }
 
-// Release 0.4 would take a membership of a higher cluster version for corruption, and begin a repair.
+const Format& StateFormat9() {
+  static const Format format = WithSameTables(StateFormat8(), 9);
+  return format;
+}
+
+// An older release would take a membership of a higher cluster version for corruption, and begin a repair.
+static_assert(kStateFormatVersion >= raft::kRulesKnown + 2,
+              "a new cluster version needs a new format of state.db");
 const Format& StateFormat() {
-  static const Format format = WithSameTables(StateFormat8(), kStateFormatVersion);
+  static const Format format = WithSameTables(StateFormat9(), kStateFormatVersion);
   return format;
 }
 

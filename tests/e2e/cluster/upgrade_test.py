@@ -50,7 +50,7 @@ def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_p
     with verified_writes(cluster) as writer:
         for member in cluster:
             switch_release(member, writer)
-            assert f'event=format-raised file=state.db from={old_format} to=9' in member.log()
+            assert f'event=format-raised file=state.db from={old_format} to=10' in member.log()
         time.sleep(2)  # a log entry raises the cluster version
     member = cluster[1]
     member.stop()

@@ -203,7 +203,8 @@ def test_members_join_and_repair_under_a_leader_of_the_old_release(old_cluster):
     added.wait_value('k', 'v')
     wait('the file', secret_file(added).exists)
     added.stop()
-    (added.data_dir / 'state.db').write_bytes(b'corrupt' * 1000)
+    state = added.data_dir / 'state.db'
+    state.write_bytes(state.read_bytes()[:4096] + b'corrupt' * 10_000)  # a file without its header is not repaired
     added.restart().wait_value('k', 'v')
 
 

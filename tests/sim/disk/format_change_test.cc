@@ -122,6 +122,17 @@ TEST_F(FormatChangeTest, ChangesToAndFromRelease02LoseNothing) {
   EXPECT_FALSE(disk_.Exists("state.db-blocks"));
 }
 
+TEST_F(FormatChangeTest, ChangesToAndFromRelease05LoseNothing) {
+  const auto downgrade = [](const std::string& vfs) {
+    return Downgrade(vfs, storage::Release::k05);
+  };
+  EXPECT_GT(ReadStoredFiles(disk_).state_format, 9U);  // or 0.5 takes the files for corrupt
+  CutPowerEverywhere(downgrade);
+  ASSERT_EQ(downgrade(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
+  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 9U);
+  CutPowerEverywhere(Migrate);
+}
+
 TEST_F(FormatChangeTest, ChangesToAndFromRelease04LoseNothing) {
   const auto downgrade = [](const std::string& vfs) {
     return Downgrade(vfs, storage::Release::k04);

@@ -95,8 +95,10 @@ class DowngradeCommand final : public Command {
     LOCKSTEP_RETURN_IF_ERROR(MoveOutOfMember(SystemFileSystem(), data_dir_));
     {
       LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
-      // Its file formats are the present ones.
-      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease05) return "0.5";
+      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease05) {
+        LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k05));
+        return "0.5";
+      }
       if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease04) {
         LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k04));
         return "0.4";
