@@ -516,6 +516,8 @@ absl::Status MoveIntoMember(FileSystem& files, Settings* settings, EventLog* log
     return absl::OkStatus();  // INVARIANT 4
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(files, root));
+  // Without log.db beside it, what an import has left would look like an interrupted restore.
+  LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files, root));
   absl::Status made = MakeEtcdDirectories(files, root);
   if (made.ok()) {
     made = MakeDirectories(files, root / kMovingInsideMember);
