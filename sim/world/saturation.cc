@@ -521,6 +521,9 @@ void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
   }
   load_.StartDeletingAll();
   AwaitClients();
+  if (!world_.Settled()) {
+    AwaitRecovery();  // a snapshot that is being sent pins its value files
+  }
   RunFor(election_timeout_ * 10);
   for (const NodeId id : members_) {
     const Usage usage = UsageOf(id);

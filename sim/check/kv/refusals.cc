@@ -187,6 +187,12 @@ class RefusalChecker : public Checker {
     }
   }
 
+  // sim/check/kv/digests.cc checks when a member may report a difference.
+  bool IsInconsistencyExplained(const SimNode& node, std::string_view text) const {
+    return text == kDataInconsistent &&
+           (judge_.HasSeenAlteredData() || node.has_foreign_identity());
+  }
+
   // A leader refuses a forwarded command only for a reason that it could give its own clients, or if too many wait.
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
     const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
@@ -194,7 +200,7 @@ class RefusalChecker : public Checker {
       return;
     }
     const auto found = state_.forwards.extract({message.to, reply->number});
-    if (found.empty() || reply->refusal == 0) {
+    if (found.empty() || reply->refusal == 0 || IsInconsistencyExplained(node, reply->text)) {
       return;
     }
     const auto& [bytes, arrival] = found.mapped();
@@ -259,9 +265,7 @@ class RefusalChecker : public Checker {
       Fail("request-validation", node, "did not refuse request ", reply.id,
            " as invalid, but it is malformed or exceeds the request limits");
     }
-    // sim/check/kv/digests.cc checks when a member may report a difference.
-    if (refusal == nullptr || (refusal->text == kDataInconsistent &&
-                               (judge_.HasSeenAlteredData() || node.has_foreign_identity()))) {
+    if (refusal == nullptr || IsInconsistencyExplained(node, refusal->text)) {
       return;
     }
     // A new field of Refusal must be checked here.

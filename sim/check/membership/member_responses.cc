@@ -42,7 +42,8 @@ MemberResponses::MemberResponses(const Judge& judge, std::string request, Condit
     : judge_(judge),
       request_(std::move(request)),
       is_done_(std::move(is_done)),
-      begun_at_(judge.canonical().last_index()) {}
+      begun_at_(judge.canonical().last_index()),
+      begun_with_(judge.committed_membership()) {}
 
 void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
   const auto named = absl::c_find_if(judge_.configurations(), [&](const raft::MembershipAt& each) {
@@ -98,7 +99,7 @@ void MemberResponses::Failed(const net::CallStatus& status, std::uint64_t public
     return status.code != Code::kNotFound && status.code != Code::kInvalidArgument &&
            status.code != Code::kInternal;
   };
-  if (!explains(judge_.committed_membership()) &&
+  if (!explains(begun_with_) &&
       absl::c_none_of(judge_.configurations(),
                       [&](const raft::MembershipAt& each) { return explains(each.membership); })) {
     Fail("is ", absl::StatusCodeToString(status.code), " (", status.text,

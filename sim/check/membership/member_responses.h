@@ -39,7 +39,8 @@ class MemberResponses {
   const Judge& judge_;
   const std::string request_;
   const Condition is_done_;
-  const Index begun_at_;  // the commit index at construction
+  const Index begun_at_;               // the commit index at construction
+  const raft::Membership begun_with_;  // the committed members then; the first ones are in no entry
 };
 
 }  // namespace lockstep::sim
