@@ -101,7 +101,7 @@ absl::Status RecordSource(const Member& source, const RemoteState& theirs, Local
     std::set<std::string> urls;
     for (const pb::Member& member : list.members()) {
       for (const std::string& url : member.clienturls()) {
-        if (urls.size() < kUrlsMax && EndpointsOf(LinkTo(url)).ok()) {
+        if (urls.size() < kUrlsMax && IsUsableFromHere(url, link)) {
           urls.insert(url);
         }
       }

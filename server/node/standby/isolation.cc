@@ -26,7 +26,9 @@ absl::StatusOr<std::set<std::string>> AdvertisedUrls(const Member& etcd, const L
       if (!advertised.ok()) {
         continue;  // a Unix socket
       }
-      urls.insert(url);
+      if (IsUsableFromHere(url, link)) {
+        urls.insert(url);
+      }
       const std::string& address = advertised->addresses.front();
       for (const std::string& other : own.addresses) {
         urls.insert(absl::StrCat(advertised->uses_tls ? "https://" : "http://",

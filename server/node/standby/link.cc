@@ -1,11 +1,14 @@
 #include "server/node/standby/link.h"
 
+#include <algorithm>
+
 #include "absl/strings/cord.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "server/node/base/address.h"
+#include "server/node/base/settings.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -81,6 +84,18 @@ absl::StatusOr<Endpoints> EndpointsOf(const Link& link) {
     endpoints.addresses.push_back(address->ToString());
   }
   return endpoints;
+}
+
+bool IsUsableFromHere(const std::string& url, const Link& link) {
+  const auto is_loopback = [](const std::string& address) {
+    const Address parsed = ParseAddress(address).value();
+    return IsLoopback(parsed) || !IsDialable(parsed);
+  };
+  const absl::StatusOr<Endpoints> advertised = EndpointsOf(LinkTo(url));
+  const absl::StatusOr<Endpoints> given = EndpointsOf(link);
+  return advertised.ok() && given.ok() &&
+         (!is_loopback(advertised->addresses.front()) ||
+          std::ranges::any_of(given->addresses, is_loopback));
 }
 
 bool IsReplaying(kv::ClusterMode mode, const Link& link) {

@@ -47,6 +47,10 @@ inline constexpr int kUrlsMax = 64;
 // InvalidArgument unless the link has valid URLs with one scheme.
 absl::StatusOr<Endpoints> EndpointsOf(const Link& link);
 
+// Whether `url`, which the other cluster advertises, is valid and means the same machine here. A loopback URL does
+// only if the link's URLs are such too.
+bool IsUsableFromHere(const std::string& url, const Link& link);
+
 // A fence names the standby that has raised it, and the attempt. In etcd it is the member ID of a CORRUPT alarm.
 inline constexpr std::uint64_t kAttemptsMax = (1 << 20) - 1;
 inline std::uint64_t FenceOf(std::uint64_t origin, std::uint64_t attempt) {

@@ -249,7 +249,7 @@ groups:
         labels: {severity: critical, finding: switchover-unfinished}
         annotations:
           summary: A switchover of {{ $labels.job }} was interrupted, so neither cluster may accept writes.
-          next_step: Run 'lockstepctl standby switchover' again, or add --undo.
+          next_step: Run 'lockstepctl standby switchover' again, with the same --to, or add --undo.
       - alert: LockstepAlarmRaised
         expr: max by (job, namespace) (lockstep_alarms) > 0
         labels: {severity: critical, finding: alarm-raised}

@@ -148,6 +148,18 @@ def test_source_that_was_followed_through_a_proxy_stays_guarded(etcd, standby):
     wait_guarded(standby)
 
 
+def test_loopback_url_that_a_remote_source_advertises_is_ignored(new_cluster, standby):
+    bystander = new_cluster(1, REAL_ETCD, flags=ETCD_FLAGS).start().leader()
+    etcd = new_cluster(1, REAL_ETCD, flags=ETCD_FLAGS)[1]
+    etcd.start(f'--advertise-client-urls={bystander.client_url}').cluster.leader()
+    write_history(etcd)
+    follow(standby, f'http://[::ffff:7f00:1]:{etcd.client_port}')  # does not look like a loopback address
+    switch_over(standby)
+    etcd.kill()
+    standby.ctl('standby', 'retire')
+    assert not predecessors(standby) and not refuses_writes(bystander)
+
+
 def test_source_is_not_lost_while_an_unnamed_member_runs(new_cluster, standby):
     source = new_cluster(3).start()
     write_history(source.leader())

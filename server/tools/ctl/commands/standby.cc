@@ -240,8 +240,9 @@ Printed PrintStandby(const StandbyOutcome& outcome, bool json, const std::string
     rows.push_back({"next", "run 'lockstepctl standby replay' again, or with --stop"});
   }
   if (status.switching()) {
-    rows.push_back(
-        {"switchover", "UNFINISHED: run 'lockstepctl standby switchover' again, or add --undo"});
+    rows.push_back({"switchover",
+                    absl::StrCat("UNFINISHED: run 'lockstepctl standby switchover",
+                                 IsStandby(status) ? "" : " --to etcd", "' again, or add --undo")});
   }
   return {code, Table(rows), ""};
 }

@@ -202,7 +202,8 @@ void CheckStandby(const v1::StandbyStatus& standby, Findings* found) {
     found->push_back({&findings::kSwitchoverUnfinished, 0,
                       absl::StrCat("the switchover with ", other,
                                    " is unfinished, so neither cluster may accept writes"),
-                      "Run 'lockstepctl standby switchover' again, or add --undo (standby.md)."});
+                      "Run 'lockstepctl standby switchover' again, with the same --to, or add "
+                      "--undo (standby.md)."});
   }
   for (const v1::StandbyStatus::Predecessor& predecessor : standby.predecessors()) {
     if (!predecessor.problem().empty()) {
