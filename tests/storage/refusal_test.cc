@@ -142,7 +142,7 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     int oldest;
     int known;
     int unreleased;
-  } kFiles[] = {{"log.db", 2, 4, 3}, {"state.db", 3, 9, 5}};
+  } kFiles[] = {{"log.db", 2, 4, 3}, {"state.db", 3, 10, 5}};
   for (const auto& [name, oldest, known, unreleased] : kFiles) {
     const auto contents = folder_.Contents();
     const std::string newer = std::to_string(known + 1);
