@@ -347,7 +347,9 @@ void RpcPort::Cancel(std::uint64_t id) {
   if (is_tick_scheduled_) {
     NoteCrowding();
   }
-  calls_.erase(id);
+  if (calls_.erase(id) != 0) {
+    last_call_ended_ = process_.Now();
+  }
 }
 
 void RpcPort::Receive(std::uint64_t id, std::string message) {

@@ -58,6 +58,8 @@ class RpcPort final : public server::rpc::CallReturn {
   const server::rpc::Methods& methods() const { return options_.methods; }
   std::uint64_t calls_begun() const { return calls_begun_; }
   std::size_t open_calls() const { return calls_.size(); }
+  // By the member's clock.
+  Instant last_call_ended() const { return last_call_ended_; }
   // Returns the method of an open call that may wait for entries without a deadline, such as a watch; empty if there is
   // none. With `requires_leader`, only calls with that header count. A stream that needs a credential check counts only if
   // it was opened before `checked_until`.
@@ -110,6 +112,7 @@ class RpcPort final : public server::rpc::CallReturn {
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
   std::uint64_t calls_begun_ = 0;
+  Instant last_call_ended_;
   std::list<std::shared_ptr<server::rpc::Call>> returned_;  // until Respond()
   std::set<std::uint64_t> reads_;  // Range calls that have not been returned
   std::optional<Instant> last_leaderless_watch_;

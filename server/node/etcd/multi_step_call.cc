@@ -33,7 +33,7 @@ void MultiStepCalls::SubmitDetachedAs(kv::Credentials credentials, RequestBody b
 }
 
 void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
-                            ReplyCallback done, RequestRecord* trace) {
+                            ReplyCallback done, RequestRecord* trace, CancelToken cancellation) {
   context_.dispatcher->Submit({.body = std::move(body),
                                .deadline = Instant::Never(),
                                .done = std::move(done),
@@ -42,6 +42,7 @@ void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::
                                .credentials = std::move(credentials),
                                .client = client,
                                .is_paced = true,
+                               .cancellation = std::move(cancellation),
                                .stuck_timeout = context_.thresholds.request_timeout,
                                .trace = trace});
 }
@@ -139,7 +140,7 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
           on_reply(reply, *held);
         });
       },
-      trace_.get());
+      trace_.get(), if_ended == nullptr ? cancellation_ : CancelToken());
   if (codes_ == Codes::kUnknown) {
     trace_ = nullptr;
   }

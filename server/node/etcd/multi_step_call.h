@@ -18,6 +18,7 @@
 #include "absl/status/status.h"
 #include "core/kv/mvcc/task.h"
 #include "core/watch.h"
+#include "server/node/base/cancel_token.h"
 #include "server/node/etcd/call.h"
 
 namespace lockstep::server::etcd {
@@ -45,7 +46,7 @@ class MultiStepCalls final : public WatchSink {
   friend class MultiStepCall;
 
   void Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
-              ReplyCallback done, RequestRecord* trace = nullptr);
+              ReplyCallback done, RequestRecord* trace = nullptr, CancelToken cancellation = {});
 
   const ServiceContext& context_;
   RunOnPort run_;
@@ -73,8 +74,8 @@ class MultiStepCall final : public rpc::Exchange {
   MultiStepCalls& calls() const { return calls_; }
   const ServiceContext& node() const { return calls_.context_; }
 
-  // Submits `body`, and returns the reply, which may be an error. If the call ends before the reply, a copy of
-  // `if_ended` gets it instead, and must not use the call.
+  // Submits `body`, and returns the reply, which may be an error. If the call ends before the reply, the request is
+  // canceled. With `if_ended` it goes on, and a copy of `if_ended` gets the reply, and must not use the call.
   Task<ReplyResult> TrySubmit(RequestBody&& body, const ReplyHandler* if_ended = nullptr);
   // Like TrySubmit(), but aborts the call on an error.
   Task<ReplyResult> Submit(RequestBody&& body, const ReplyHandler* if_ended = nullptr);
@@ -133,6 +134,8 @@ class MultiStepCall final : public rpc::Exchange {
   bool has_ended_ = false;
   WatchId watch_ = 0;                       // the latest watch, or 0
   std::uint64_t unacknowledged_bytes_ = 0;  // of watch responses, not yet reported as read
+  CancelToken cancellation_;
+  const std::shared_ptr<void> attachment_ = cancellation_.Attach();
 
   // A scan counts as one request. A lock or election waits between its steps, so each of them counts instead.
   std::shared_ptr<RequestTrace> trace_;

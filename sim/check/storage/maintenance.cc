@@ -93,7 +93,7 @@ class IdleReadChecker : public Checker {
                                node.replica().machine().applied_index(),
                                port == nullptr ? 0 : port->calls_begun()};
     if (std::exchange(activity_, activity) != activity || port == nullptr ||
-        port->open_calls() > 0) {
+        port->open_calls() > 0 || node.LocalTime() < port->last_call_ended() + kTimeToCancel) {
       Restart(node);
     } else if (read - read_before_ > FileBytes(node, "") && ++steps_ > AllowedSteps(node)) {
       Fail<kAtWrite>("resource-bounds", node, "has read its disk ", steps_,
@@ -103,6 +103,9 @@ class IdleReadChecker : public Checker {
 
  private:
   using Activity = std::tuple<std::uint64_t, Index, std::uint64_t>;
+
+  // A node looks for requests without a client every 50 ms, and works on them until then.
+  static constexpr Duration kTimeToCancel = Milliseconds(60);
 
   void Restart(const SimNode& node) {
     since_ = node.LocalTime();
