@@ -2,9 +2,13 @@ project('lockstep', 'cpp',
   version : '0.5.0',
   license : 'Apache-2.0',
   meson_version : '>=1.0.0',
-  default_options : ['cpp_std=c++20', 'warning_level=3', 'buildtype=debugoptimized'])
+  default_options : ['warning_level=3', 'buildtype=debugoptimized'])
 
 cpp = meson.get_compiler('cpp')
+
+# C++23. The option cpp_std lacks it in the Meson of Debian 12, and clang before 17 knows only this spelling.
+# The installed headers also compile as C++20.
+add_project_arguments('-std=c++2b', language : 'cpp')
 
 add_project_arguments(cpp.get_supported_arguments([
     '-Wshadow', '-Wnon-virtual-dtor', '-Wold-style-cast', '-Wimplicit-fallthrough', '-Wthread-safety',
@@ -19,6 +23,8 @@ add_project_arguments(cpp.get_supported_arguments([
     '-Wno-maybe-uninitialized',
     # Fields that a designated initialiser leaves out have their default, which is what we mean.
     '-Wno-missing-field-initializers',
+    # Debian's Abseil includes <ciso646>, which has a #warning since gcc 15.
+    '-Wno-cpp',
   ]), language : 'cpp')
 
 # Line tables are enough for stack traces, and a third of the compiler's time goes into the rest of
@@ -57,6 +63,8 @@ endif
 root_inc = include_directories('.')
 
 protoc = find_program('protoc')
+# Not Meson's module for Python: in Debian 12 it needs distutils, which Python 3.12 has removed.
+python = find_program('python3')
 threads_dep = dependency('threads')
 protobuf_dep = dependency('protobuf')
 protobuf_lite_dep = dependency('protobuf-lite')

@@ -97,15 +97,15 @@ test('mutation sites', debian_python, args : [pytest_args, files('repo/mutation_
   env : {'CXX' : ' '.join(cpp.cmd_array())}, protocol : 'tap', timeout : 480)
 
 # Plans that once failed.
-test('seeds', import('python').find_installation('python3'),
+test('seeds', python,
   args : [files('repo/seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
   timeout : 1200)
 
 # The workflow that users copy, and the script that compares builds.
-test('ci_example', import('python').find_installation('python3'),
+test('ci_example', python,
   args : [files('repo/ci_example_test.py'), lockstep_sim, meson.project_source_root()],
   protocol : 'tap', timeout : 480)
-test('compare_traces', import('python').find_installation('python3'),
+test('compare_traces', python,
   args : [files('repo/compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 480)
 
@@ -116,7 +116,7 @@ test('unwind table', debian_python, args : [pytest_args, files('repo/unwind_tabl
   protocol : 'tap', depends : lockstep_sim)
 
 # What each room may use, by its includes and by what its object files import.
-test('layers', import('python').find_installation('python3'),
+test('layers', python,
   args : [files('repo/layers_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
     storage_lib, peer_proto_lib, net_api_lib, node_base_lib, node_files_lib,
     node_services_lib, ctl_logic_lib, sim_lib, sim_disk_lib, sim_check_lib,

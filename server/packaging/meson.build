@@ -7,7 +7,7 @@ if with_grpc
 endif
 foreach program : programs
   custom_target(program[0] + '.1', output : program[0] + '.1', capture : true,
-    command : [import('python').find_installation('python3'), files('manual_page.py'), program[1],
+    command : [python, files('manual_page.py'), program[1],
       meson.project_version()],
     install : true, install_dir : get_option('mandir') / 'man1', install_tag : program[2])
   if program[0] != 'lockstepctl'

@@ -40,6 +40,10 @@ The libraries under the GNU LGPL are shared libraries in {LIBRARIES}/, which you
 Their code is unchanged; server/packaging/portable.py in Lockstep's sources edits only where some of them look for
 other libraries. If you distribute these files, you must also make the source code of those libraries available.
 """
+COMPILER_NOTICE = """
+The C++ library is not Debian's, but {} of another release of GCC. It has the same terms
+(libstdc++6.copyright). Its source code is available from whoever supplied that compiler.
+"""
 
 
 class PackagingError(Exception):
@@ -91,7 +95,9 @@ def add_licenses(libraries: set[Path], directory: Path) -> None:
     paths = [str(library.resolve()).removeprefix('/usr') for library in libraries]
     listing = run('dpkg-query', '-S', *paths, *(f'/usr{path}' for path in paths), check=False)
     owners = {path: package for package, path in re.findall(r'^(\S+): (?:/usr)?(.*)$', listing, re.MULTILINE)}
-    if unknown := set(paths) - set(owners):
+    unknown = set(paths) - set(owners)
+    compilers = {path for path in unknown if Path(path).name.startswith('libstdc++.')}
+    if unknown := unknown - compilers:
         raise PackagingError(f'no Debian package has these, so their licenses are unknown: {" ".join(unknown)}')
     table = run('dpkg-query', '-W', '-f=${Package} ${source:Package}=${source:Version}\n',
                 *set(owners.values()), *COMPILED_IN)
@@ -100,6 +106,9 @@ def add_licenses(libraries: set[Path], directory: Path) -> None:
         shutil.copyfile(f'/usr/share/doc/{package}/copyright', directory / f'{package}.copyright')
     (directory / 'packages.txt').write_text(table)
     (directory / 'README').write_text(NOTICE)
+    if compilers:
+        shutil.copyfile('/usr/share/doc/libstdc++6/copyright', directory / 'libstdc++6.copyright')
+        (directory / 'README').write_text(NOTICE + COMPILER_NOTICE.format(Path(*compilers).name))
 
 
 def add_manual(directory: Path) -> None:

@@ -76,6 +76,7 @@ def test_licenses(prefix):
     licenses = prefix / 'share/doc/lockstep/licenses'
     terms, = licenses.glob('libmicrohttpd*.copyright')
     assert 'LGPL' in terms.read_text() and (licenses / 'common-licenses/LGPL-2.1').is_file()
+    assert 'GCC RUNTIME LIBRARY EXCEPTION' in (licenses / 'libstdc++6.copyright').read_text()
     assert {'openssl', 'grpc', 'cli11'} <= set(re.findall(r' (\S+)=', (licenses / 'packages.txt').read_text()))
 
 

@@ -313,10 +313,11 @@ std::optional<CommandError> Auth::Read(const AuthQuery& query, AuthInfo* info) c
   } else if (query.kind == Kind::kRole) {
     const auto role = roles_.find(query.name);
     if (role == roles_.end()) return CommandError::kRoleNotFound;
-    info->permissions =
-        query.name == kRoot
-            ? std::vector<Permission>{{"", std::string(kNoEnd), Permission::Type::kReadWrite}}
-            : role->second.permissions;
+    if (query.name == kRoot) {
+      info->permissions = {{"", std::string(kNoEnd), Permission::Type::kReadWrite}};
+    } else {
+      info->permissions = role->second.permissions;
+    }
   } else if (query.kind == Kind::kPasswordHash) {
     if (!is_enabled()) return CommandError::kAuthNotEnabled;
     if (user == nullptr) return CommandError::kAuthFailed;

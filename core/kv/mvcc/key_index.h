@@ -123,7 +123,7 @@ class KeyIndex {
     bits = (bits & 0x5555555555555555) << 1 | (bits >> 1 & 0x5555555555555555);
     bits = (bits & 0x3333333333333333) << 2 | (bits >> 2 & 0x3333333333333333);
     bits = (bits & 0x0f0f0f0f0f0f0f0f) << 4 | (bits >> 4 & 0x0f0f0f0f0f0f0f0f);
-    return __builtin_bswap64(bits);
+    return std::byteswap(bits);
   }
 
   Bucket& At(std::size_t number) { return (*chunks_[number / kChunk])[number % kChunk]; }

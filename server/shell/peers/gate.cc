@@ -90,10 +90,10 @@ bool PeerGate::IsClientPortOpenTo(const std::string& caller) const {
   if (node_.dispatcher->auth_is_enabled()) {
     return false;
   }
-  const std::vector<Url> urls =
-      settings.client_urls.empty()
-          ? std::vector<Url>{{.is_encrypted = true, .address = settings.client_address()}}
-          : settings.client_urls;
+  std::vector<Url> urls = settings.client_urls;
+  if (urls.empty()) {
+    urls.push_back({.is_encrypted = true, .address = settings.client_address()});
+  }
   return std::ranges::any_of(urls, [&](const Url& url) {
     return url.socket_path.empty() &&
            (!url.is_encrypted || settings.trusted_ca_file.empty() || shares_client_ca_) &&

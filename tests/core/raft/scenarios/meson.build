@@ -9,5 +9,5 @@ test('raft_scenarios', raft_scenarios_test, protocol : 'gtest',
   env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()}, timeout : 120)
 
 # Whether the map of the scenarios still fits the tests.
-test('raft_scenarios_map', import('python').find_installation('python3'),
+test('raft_scenarios_map', python,
   args : [files('map_test.py'), meson.project_source_root()], protocol : 'tap', timeout : 120)
