@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -54,7 +55,7 @@ func RunSeeds(t *testing.T, seeds string, options Options, test func(*testing.T,
 	if override := os.Getenv("LOCKSTEP_SEEDS"); override != "" {
 		source, seeds = "LOCKSTEP_SEEDS", override
 	}
-	for _, item := range strings.Split(seeds, ",") {
+	for item := range strings.SplitSeq(seeds, ",") {
 		bounds := strings.SplitN(strings.TrimSpace(item), "-", 2)
 		first, firstErr := strconv.ParseUint(bounds[0], 10, 63)
 		last, lastErr := strconv.ParseUint(bounds[len(bounds)-1], 10, 63)
@@ -89,7 +90,7 @@ func start(t testing.TB, options Options, flags ...string) *Cluster {
 		flags = append(flags, "--fault", fault)
 	}
 	command := exec.Command(program, "serve")
-	command.Args = append(append(append(command.Args, flags...), options.Flags...), "--", "sh", "-c", script)
+	command.Args = slices.Concat(command.Args, flags, options.Flags, []string{"--", "sh", "-c", script})
 	var stderr strings.Builder
 	command.Stderr = &stderr
 	stdin, err := command.StdinPipe()

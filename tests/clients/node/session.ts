@@ -35,7 +35,9 @@ const replies = createInterface({ input: process.stdin })[Symbol.asyncIterator](
 
 async function control(what: string): Promise<string> {
   console.log(what);
-  return (await replies.next()).value;
+  const { value } = await replies.next();
+  assert.ok(value !== undefined, `no reply to ${what}`);
+  return value;
 }
 
 async function wait(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
