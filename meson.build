@@ -17,6 +17,9 @@ add_project_arguments(cpp.get_supported_arguments([
     # Meson compiles for shared libraries, whose functions another one may replace, so that gcc
     # inlines none of them. None of ours goes into one.
     '-fno-semantic-interposition',
+    # In the range of a for loop, gcc 16.2 destroys a temporary that a short circuit never constructed. This
+    # restores the lifetimes of C++20, which the older compilers have too.
+    '-fno-range-for-ext-temps',
     # gcc 12 warns of restrict overlaps inside its own std::string (GCC bug 105329).
     '-Wno-restrict',
     # It also takes what a variant or optional does not hold for uninitialised (GCC bug 80635).
