@@ -5,9 +5,13 @@
 #ifndef LOCKSTEP_NET_SHELL_MUTEX_H_
 #define LOCKSTEP_NET_SHELL_MUTEX_H_
 
+#include <pthread.h>
+
 #include <chrono>
 #include <condition_variable>
+#include <ctime>
 #include <mutex>
+#include <ratio>
 
 #include "absl/base/thread_annotations.h"
 
@@ -51,12 +55,14 @@ class CondVar {
     lock.release();
   }
 
-  // Like Wait(), but returns false once `deadline` has passed.
+  // Like Wait(), but returns false once `deadline` has passed. Avoids wait_until(), which waits by the wall clock if
+  // libstdc++ was configured for a glibc before 2.30. Setting that clock back would then stall every timer.
   bool WaitUntil(Mutex& mutex, Clock::time_point deadline) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    std::unique_lock<std::mutex> lock(mutex.mutex_, std::adopt_lock);
-    const std::cv_status status = condition_.wait_until(lock, deadline);
-    lock.release();
-    return status == std::cv_status::no_timeout;
+    const auto ns = std::chrono::nanoseconds(deadline.time_since_epoch()).count();
+    const timespec time = {.tv_sec = ns / std::nano::den, .tv_nsec = ns % std::nano::den};
+    pthread_cond_clockwait(condition_.native_handle(), mutex.mutex_.native_handle(),
+                           CLOCK_MONOTONIC, &time);
+    return Clock::now() < deadline;
   }
 
   void NotifyOne() { condition_.notify_one(); }
