@@ -102,7 +102,7 @@ test('seeds', python,
   timeout : 1200)
 
 # The workflow that users copy, and the script that compares builds.
-test('ci_example', python,
+test('ci_example', debian_python,
   args : [files('repo/ci_example_test.py'), lockstep_sim, meson.project_source_root()],
   protocol : 'tap', timeout : 480)
 test('compare_traces', python,
