@@ -123,7 +123,10 @@ void Node::Advance(Instant now) {
   }
   // Like a candidate, it reports that it has no leader. Clients rely on that to move to another member.
   if (leader() != NodeId()) {
+    // DiskHoldsBack() still needs this index: the next message may be a delayed one with a lower index.
+    const std::optional<Index> committed = DiskStalls() ? leader_commit() : std::nullopt;
     BecomeFollower(current_term(), NodeId(), "the leader is silent");
+    std::get<Follower>(role_).leader_commit = committed;
   }
   if (!MayCampaign()) {
     KnockAtMembers();
