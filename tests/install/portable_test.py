@@ -54,8 +54,7 @@ def test_only_glibc_and_libgcc_come_from_the_system(prefix, tmp_path):
     (tmp_path / 'libssl.so.3').write_text('not the bundled library')
     listing = run('ldd', *(prefix / 'bin' / name for name in PROGRAMS), env={'LD_LIBRARY_PATH': tmp_path}).stdout
     outside = {name for name, path in re.findall(r'(\S+) => (.*)', listing) if not path.startswith(str(prefix))}
-    # libdl is part of glibc; only some builds of the C++ library name it.
-    assert outside - {'libdl.so.2'} == {'libc.so.6', 'libm.so.6', 'libgcc_s.so.1'}
+    assert outside == {'libc.so.6', 'libm.so.6', 'libgcc_s.so.1'}
 
 
 def test_no_file_needs_a_newer_glibc_than_the_wheel_declares(prefix, packages):

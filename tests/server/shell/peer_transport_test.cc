@@ -83,8 +83,7 @@ class Inbox {
   // Waits until the received messages satisfy `holds`. Returns false on timeout.
   bool WaitFor(const std::function<bool(const std::vector<raft::Message>&)>& holds) {
     std::unique_lock<std::mutex> lock(mutex_);
-    // Under a sanitizer, a transfer of tens of megabytes can take longer than kTimeout.
-    return changed_.wait_for(lock, 6 * kTimeout, [&] { return holds(messages_); });
+    return changed_.wait_for(lock, kTimeout, [&] { return holds(messages_); });
   }
   bool WaitForCount(std::size_t count) {
     return WaitFor([count](const auto& messages) { return messages.size() >= count; });
