@@ -123,10 +123,7 @@ void Node::Advance(Instant now) {
   }
   // Like a candidate, it reports that it has no leader. Clients rely on that to move to another member.
   if (leader() != NodeId()) {
-    // DiskHoldsBack() still needs this index: the next message may be a delayed one with a lower index.
-    const std::optional<Index> committed = DiskStalls() ? leader_commit() : std::nullopt;
     BecomeFollower(current_term(), NodeId(), "the leader is silent");
-    std::get<Follower>(role_).leader_commit = committed;
   }
   if (!MayCampaign()) {
     KnockAtMembers();
@@ -554,6 +551,7 @@ void Node::Handle(NodeId from, const AppendEntries& request, Term) {
                                 request.leader_commit > *follower.leader_commit;
   follower.leader_commit =
       std::max(follower.leader_commit.value_or(Index()), request.leader_commit);
+  announced_commit_ = std::max(announced_commit_, request.leader_commit);
   follower.round = std::max(follower.round, request.round);
   if (receiver_.installing()) {
     if (request.entries.empty()) {
@@ -736,8 +734,7 @@ bool Node::DiskHoldsBack() const {
   const auto needs_disk = [this](const auto& peer) {
     return IsLive(peer.first) && peer.second.match_index() < log_.base().index;
   };
-  return leader() == NodeId() ||
-         std::max(commit_index_, leader_commit().value_or(Index())) > durable_index() ||
+  return leader() == NodeId() || std::max(commit_index_, announced_commit_) > durable_index() ||
          (role() == Role::kLeader && std::ranges::any_of(peers(), needs_disk));
 }
 

@@ -415,7 +415,8 @@ class Node {
   Instant went_back_{-1};         // what it had shown when it last went back
   LogWriter writer_;
   Index commit_index_;
-  ClockReading clock_;  // from the leader's heartbeats; lost in a restart
+  Index announced_commit_;  // the highest from any leader; the log may end before it
+  ClockReading clock_;      // from the leader's heartbeats; lost in a restart
   RoleState role_;
   Instant election_deadline_ = Instant::Never();
   SpacePolicy space_;

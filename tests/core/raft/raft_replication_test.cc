@@ -47,6 +47,29 @@ TEST(ReplicationTest, AFollowerThatHasForgottenWhatItAcknowledgedIsTold) {
   }
 }
 
+TEST(ReplicationTest, ADelayedHeartbeatDoesNotHideWhatAStalledFollowerLacks) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  const auto is_append_to_2 = [](const Message& message) {
+    return message.to == NodeId{2} && std::holds_alternative<AppendEntries>(message.body);
+  };
+  const Message delayed = *std::ranges::find_if(cluster.sent(), is_append_to_2);
+  cluster.PersistAtOnce(2, false);
+  cluster.Propose(1, "a");
+  cluster.Receive(*std::ranges::find_if(cluster.network(), is_append_to_2));
+  // This does not match its log, so its own commit index stays behind.
+  Message ahead = delayed;
+  ahead.body = AppendEntries{.previous = {{9}, delayed.term}, .leader_commit = {9}};
+  cluster.Receive(ahead);
+  cluster.Isolate(2);
+  cluster.Run(cluster.node(2).config().disk_stall_timeout * 2);
+  ASSERT_EQ(cluster.node(2).leader(), NodeId());
+  cluster.Receive(delayed);
+  ASSERT_EQ(cluster.node(2).leader(), NodeId{1});
+  EXPECT_TRUE(cluster.node(2).DiskHoldsBack());
+}
+
 // What a server without room says to a request of an earlier term reaches whoever leads this one.
 TEST(ReplicationTest, AnAnswerToAnEarlierTermHidesNoFullDisk) {
   RaftCluster cluster(3);
