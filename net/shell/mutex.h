@@ -7,6 +7,8 @@
 
 #include <pthread.h>
 
+#include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <condition_variable>
 #include <ctime>
@@ -14,6 +16,7 @@
 #include <ratio>
 
 #include "absl/base/thread_annotations.h"
+#include "core/assert.h"
 
 namespace lockstep::net {
 
@@ -58,10 +61,13 @@ class CondVar {
   // Like Wait(), but returns false once `deadline` has passed. Avoids wait_until(), which waits by the wall clock if
   // libstdc++ was configured for a glibc before 2.30. Setting that clock back would then stall every timer.
   bool WaitUntil(Mutex& mutex, Clock::time_point deadline) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    const auto ns = std::chrono::nanoseconds(deadline.time_since_epoch()).count();
+    const auto ns =
+        std::chrono::nanoseconds(std::max(deadline, Clock::time_point()).time_since_epoch())
+            .count();
     const timespec time = {.tv_sec = ns / std::nano::den, .tv_nsec = ns % std::nano::den};
-    pthread_cond_clockwait(condition_.native_handle(), mutex.mutex_.native_handle(),
-                           CLOCK_MONOTONIC, &time);
+    const int error = pthread_cond_clockwait(condition_.native_handle(),
+                                             mutex.mutex_.native_handle(), CLOCK_MONOTONIC, &time);
+    CORE_ASSERT(error == 0 || error == ETIMEDOUT);
     return Clock::now() < deadline;
   }
 
