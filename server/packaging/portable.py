@@ -146,6 +146,9 @@ def bundle(build: Path, server: Path | None, tree: Path) -> int:
     for copy in copies:
         if run('patchelf', '--print-rpath', copy).strip():
             run('patchelf', '--remove-rpath', copy)
+        # Since glibc 2.34, libc has the functions of libdl, which a library built for an older one still names.
+        if 'libdl.so.2' in run('patchelf', '--print-needed', copy).split():
+            run('patchelf', '--replace-needed', 'libdl.so.2', 'libc.so.6', copy)
     programs = [tree / 'bin' / Path(name).name for name in PROGRAMS]
     for source, program in zip(sources, programs):
         run('strip', '--strip-unneeded', '-o', program, source)
