@@ -79,8 +79,8 @@ std::optional<Page> FindPeerPage(const std::string& target) {
 std::optional<StartFailure> Listeners::Bind(Address* first, const std::vector<Url>& urls) {
   const Address wanted = *first;
   // Without URLs, the port's TLS settings decide.
-  for (const Url& url :
-       urls.empty() ? std::vector<Url>{{.is_encrypted = true, .address = wanted}} : urls) {
+  const std::vector<Url> default_urls = {{.is_encrypted = true, .address = wanted}};
+  for (const Url& url : urls.empty() ? default_urls : urls) {
     absl::StatusOr<std::unique_ptr<Listener>> bound =
         url.socket_path.empty() ? Listener::Bind(url.address) : Listener::BindUnix(url.socket_path);
     if (!bound.ok()) {
