@@ -9,6 +9,11 @@ cpp = meson.get_compiler('cpp')
 # C++23. The option cpp_std lacks it in the Meson of Debian 12, and clang before 17 knows only this spelling.
 # The installed headers also compile as C++20.
 add_project_arguments('-std=c++2b', language : 'cpp')
+# Clang 14 takes the `if consteval` in libstdc++'s is_constant_evaluated() for true at run time, so that
+# std::string copies byte by byte. Without this macro, libstdc++ uses the compiler's built-in function.
+if cpp.get_id() == 'clang' and cpp.version().version_compare('<15')
+  add_project_arguments('-U__cpp_if_consteval', language : 'cpp')
+endif
 
 add_project_arguments(cpp.get_supported_arguments([
     '-Wshadow', '-Wnon-virtual-dtor', '-Wold-style-cast', '-Wimplicit-fallthrough', '-Wthread-safety',
