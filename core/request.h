@@ -13,6 +13,7 @@
 #include "core/kv/types.h"
 #include "core/raft/membership.h"
 #include "core/raft/membership_change.h"
+#include "core/reason.h"
 #include "core/request_limits.h"
 #include "core/types.h"
 
@@ -25,7 +26,7 @@ struct TransferLeadership {
 
 struct Request {
   RequestId id;
-  // The replica replies by this time, with RefusalKind::kUnknown if it has no outcome yet.
+  // The replica replies by this time, with Reason::kTimedOut if it has no outcome yet.
   Instant deadline = Instant::Never();
   std::variant<kv::OpenSession, kv::Transact, Read, raft::MembershipChange, TransferLeadership,
                kv::CloseSession, kv::Compact, kv::GrantLease, kv::RevokeLease, kv::RenewLease,
@@ -36,7 +37,7 @@ struct Request {
   // If true, the request waits out an election or a leadership transfer, up to its deadline, instead of being refused.
   // A command also needs `forwards` for that.
   bool waits_for_leader = false;
-  // A request of any kind gets a kv::CommandError if these credentials do not permit it.
+  // A request of any kind gets a Reason if these credentials do not permit it.
   kv::Credentials credentials = {};
   // Identifies the connection. If it is not 0, a read that needs ReplicaConfig::large_read_bytes or more counts against
   // that client's share of memory until Replica::ResponseTaken(). Its reply has `is_counted` set.
@@ -96,17 +97,6 @@ struct LeadershipTransferred {
   NodeId target;
 };
 
-// Why a request was not served. "Certainly not done" means that it has had no effect and will have none.
-enum class RefusalKind : std::uint8_t {
-  kNotLeader = 1,  // certainly not done; retry at `leader`
-  kOverloaded,     // certainly not done; retry later
-  kInvalid,        // certainly not done, and never will be; `text` names what is wrong
-  kDropped,        // certainly not done: a new leader overwrote its entry
-  kUnknown,        // it may have happened, or may yet
-  kNotReady,       // certainly not done; `text` says what the cluster must do first
-  kNoSpace,        // certainly not done: it adds data, and the disk or the quota is full
-};
-
 // Texts of refusals by a member that cannot serve its local state.
 inline constexpr char kStateUnconfirmed[] =
     "this member needs a leader to confirm that its data is complete: start a majority of the "
@@ -117,16 +107,11 @@ inline constexpr char kDiskStalled[] = "this member's disk is stalled: use anoth
 inline constexpr char kDataInconsistent[] =
     "the members' data is inconsistent, so reads and writes are refused: run 'lockstepctl doctor'";
 
+// Why a request was not served.
 struct Refusal {
-  RefusalKind kind = RefusalKind::kUnknown;
-  NodeId leader;     // for kNotLeader; 0 if unknown
-  std::string text;  // human-readable
-  // For kNotLeader: the request usually needs no leader, but this member's state may be incomplete or wrong.
-  bool is_state_unconfirmed = false;
-  // For kInvalid: the response would exceed the size limit.
-  bool is_response_too_large = false;
-  // For kNotLeader: this member cannot store entries, so it cannot catch up with its leader.
-  bool is_disk_stalled = false;
+  Reason reason = Reason::kTimedOut;
+  NodeId leader = {};     // if IsForAnotherMember(); 0 if unknown
+  std::string text = {};  // human-readable; may be empty if the reason has a fixed text
 };
 
 struct Reply {

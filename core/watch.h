@@ -58,7 +58,7 @@ struct WatchRefused {
   };
   Reason reason = Reason::kIdTaken;
   Revision revision;             // the store's revision
-  kv::CommandError denial = {};  // for kDenied
+  lockstep::Reason denial = {};  // for kDenied
 };
 
 struct WatchEvent {
@@ -81,7 +81,7 @@ struct WatchCanceled {
   // until the client cancels the watch too.
   Revision compacted;
   // Set if the user has lost the permission to read the keys, or the cluster is fenced.
-  std::optional<kv::CommandError> denial = {};
+  std::optional<Reason> denial = {};
 };
 
 // All events up to `revision` have been sent.

@@ -13,6 +13,7 @@
 #include "core/raft/membership.h"
 #include "core/request.h"
 #include "net/proto/peer.pb.h"
+#include "net/reason.h"
 
 namespace lockstep::net {
 namespace {
@@ -126,10 +127,11 @@ void Encode(const raft::ForwardReply& body, v1::PeerMessage* message) {
     lease->set_time_to_live_ns(static_cast<std::uint64_t>(body.lease->time_to_live.ns));
     lease->set_revision(body.lease->revision.value);
     lease->set_expiry_ns(body.lease->expiry.value);
-  } else if (body.refusal == 0) {
+  } else if (!body.refusal.has_value()) {
     Encode(body.position, out->mutable_position());
   } else {
-    out->set_refusal(body.refusal);
+    out->set_refusal(static_cast<std::uint32_t>(NativeError(*body.refusal).kind));
+    out->set_reason(static_cast<std::uint32_t>(*body.refusal));
     out->set_text(body.text);
   }
 }
@@ -399,12 +401,12 @@ absl::StatusOr<raft::LeaseReply> Decode(const v1::LeaseReply& body) {
 
 absl::StatusOr<raft::Body> Decode(v1::ForwardReply* body, Term term) {
   raft::ForwardReply reply{.number = body->number(), .position = {}};
-  if (body->refusal() > static_cast<std::uint32_t>(RefusalKind::kNoSpace)) {
-    return Wrong("forward_reply.refusal", absl::StrFormat("unknown value %u", body->refusal()));
-  }
-  reply.refusal = static_cast<std::uint8_t>(body->refusal());
   reply.text = std::move(*body->mutable_text());
-  if (reply.refusal != 0) {
+  if (body->refusal() != 0) {
+    reply.refusal = DecodeReason(body->reason(), body->refusal());
+    if (!reply.refusal) {
+      return Wrong("forward_reply.refusal", absl::StrFormat("unknown value %u", body->refusal()));
+    }
     return reply;
   }
   if (body->has_lease()) {

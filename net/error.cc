@@ -21,16 +21,18 @@ struct ReasonRow {
   std::string_view native_text = {};  // if empty, the detail
 };
 
-// If rows have the same etcd text, a client assumes the first.
+// If rows have the same etcd text, a client assumes the first. So does DecodeReason() if they have the same kind.
 std::span<const ReasonRow> ReasonTable() {
   using Cause = ErrorCause;
   using Code = absl::StatusCode;
   using Kind = ErrorKind;
-  using enum kv::CommandError;
   static constexpr ReasonRow kRows[] = {
+      {Reason::kNotLeader, Code::kUnavailable, "leader changed", Kind::kNotLeader},
       {Reason::kNoLeader, Code::kUnavailable, "no leader", Kind::kNotLeader},
-      {Reason::kLeaderChanged, Code::kUnavailable, "leader changed", Kind::kNotLeader},
       {Reason::kMemberUnavailable, Code::kUnavailable, "", Kind::kNotLeader},
+      {Reason::kStateUnconfirmed, Code::kUnavailable, "", Kind::kNotLeader},
+      {Reason::kDiskStalled, Code::kUnavailable, "", Kind::kNotLeader},
+      {Reason::kDataInconsistent, Code::kUnavailable, "", Kind::kNotLeader},
       {Reason::kDropped, Code::kUnavailable, "leader changed", Kind::kDropped},
       {Reason::kOverloaded, Code::kResourceExhausted, "too many requests", Kind::kOverloaded},
       {Reason::kQueueFull, Code::kResourceExhausted, "too many requests", Kind::kOverloaded,
@@ -58,71 +60,71 @@ std::span<const ReasonRow> ReasonTable() {
        "the request has succeeded, but its response was dropped: too many responses are unread",
        Kind::kUnknown, Cause::kUnspecified,
        "too many bytes of responses are in flight (answers-bytes-max)"},
-      {ReasonOf(kUndecodable), Code::kFailedPrecondition, "not capable", Kind::kUndecodable,
+      {Reason::kUndecodable, Code::kFailedPrecondition, "not capable", Kind::kUndecodable,
        Cause::kUnspecified, "this node's release cannot decode the command: upgrade it"},
-      {ReasonOf(kReplyTooLarge), Code::kResourceExhausted,
+      {Reason::kReplyTooLarge, Code::kResourceExhausted,
        "the answer is too large: ask for less (a transaction returns at most $BYTES bytes)",
        Kind::kInvalid, Cause::kResponseTooLarge,
        "the response would be too large: its keys and values are limited to $BYTES bytes"},
-      {ReasonOf(kCompacted), Code::kOutOfRange, "mvcc: required revision has been compacted",
+      {Reason::kCompacted, Code::kOutOfRange, "mvcc: required revision has been compacted",
        Kind::kInvalid, Cause::kCompacted, "the revision has been compacted"},
-      {ReasonOf(kFutureRevision), Code::kOutOfRange, "mvcc: required revision is a future revision",
+      {Reason::kFutureRevision, Code::kOutOfRange, "mvcc: required revision is a future revision",
        Kind::kInvalid, Cause::kFutureRevision, "the revision is a future revision"},
-      {ReasonOf(kLeaseNotFound), Code::kNotFound, "requested lease not found", Kind::kInvalid,
+      {Reason::kLeaseNotFound, Code::kNotFound, "requested lease not found", Kind::kInvalid,
        Cause::kLeaseNotFound, "there is no such lease"},
-      {ReasonOf(kLeaseExists), Code::kFailedPrecondition, "lease already exists", Kind::kInvalid,
+      {Reason::kLeaseExists, Code::kFailedPrecondition, "lease already exists", Kind::kInvalid,
        Cause::kLeaseExists, "there is a lease with this id"},
-      {ReasonOf(kKeyNotFound), Code::kInvalidArgument, "key not found", Kind::kInvalid,
+      {Reason::kKeyNotFound, Code::kInvalidArgument, "key not found", Kind::kInvalid,
        Cause::kKeyNotFound, "there is no such key"},
-      {ReasonOf(kNoSpaceAlarm), Code::kResourceExhausted, "mvcc: database space exceeded",
+      {Reason::kNoSpaceAlarm, Code::kResourceExhausted, "mvcc: database space exceeded",
        Kind::kNoSpace, Cause::kUnspecified,
        "a NOSPACE alarm is active: only deletes and reads are served"},
-      {ReasonOf(kCorruptAlarm), Code::kDataLoss, "corrupt cluster", Kind::kInvalid,
+      {Reason::kCorruptAlarm, Code::kDataLoss, "corrupt cluster", Kind::kInvalid,
        Cause::kUnspecified, "a CORRUPT alarm is active: only reads are served"},
-      {ReasonOf(kNoCredentials), Code::kInvalidArgument, "user name is empty", Kind::kInvalid,
+      {Reason::kNoCredentials, Code::kInvalidArgument, "user name is empty", Kind::kInvalid,
        Cause::kUnauthenticated,
        "user name is empty: authentication is enabled, and the request has no user"},
-      {ReasonOf(kInvalidToken), Code::kUnauthenticated, "invalid auth token", Kind::kNotReady,
+      {Reason::kInvalidToken, Code::kUnauthenticated, "invalid auth token", Kind::kNotReady,
        Cause::kUnauthenticated},
-      {ReasonOf(kOldAuthRevision), Code::kInvalidArgument, "revision of auth store is old",
+      {Reason::kOldAuthRevision, Code::kInvalidArgument, "revision of auth store is old",
        Kind::kNotReady, Cause::kUnauthenticated},
-      {ReasonOf(kPermissionDenied), Code::kPermissionDenied, "permission denied", Kind::kInvalid,
+      {Reason::kPermissionDenied, Code::kPermissionDenied, "permission denied", Kind::kInvalid,
        Cause::kPermissionDenied},
-      {ReasonOf(kAuthNotEnabled), Code::kFailedPrecondition, "authentication is not enabled",
+      {Reason::kAuthNotEnabled, Code::kFailedPrecondition, "authentication is not enabled",
        Kind::kInvalid, Cause::kAuthNotEnabled},
-      {ReasonOf(kAuthFailed), Code::kInvalidArgument,
+      {Reason::kAuthFailed, Code::kInvalidArgument,
        "authentication failed, invalid user ID or password", Kind::kInvalid,
        Cause::kUnauthenticated},
-      {ReasonOf(kUserNameEmpty), Code::kInvalidArgument, "user name is empty"},
-      {ReasonOf(kUserExists), Code::kFailedPrecondition, "user name already exists"},
-      {ReasonOf(kUserNotFound), Code::kFailedPrecondition, "user name not found"},
-      {ReasonOf(kRoleNameEmpty), Code::kInvalidArgument, "role name is empty"},
-      {ReasonOf(kRoleExists), Code::kFailedPrecondition, "role name already exists"},
-      {ReasonOf(kRoleNotFound), Code::kFailedPrecondition, "role name not found"},
-      {ReasonOf(kRoleNotGranted), Code::kFailedPrecondition, "role is not granted to the user"},
-      {ReasonOf(kPermissionNotGranted), Code::kFailedPrecondition,
+      {Reason::kUserNameEmpty, Code::kInvalidArgument, "user name is empty"},
+      {Reason::kUserExists, Code::kFailedPrecondition, "user name already exists"},
+      {Reason::kUserNotFound, Code::kFailedPrecondition, "user name not found"},
+      {Reason::kRoleNameEmpty, Code::kInvalidArgument, "role name is empty"},
+      {Reason::kRoleExists, Code::kFailedPrecondition, "role name already exists"},
+      {Reason::kRoleNotFound, Code::kFailedPrecondition, "role name not found"},
+      {Reason::kRoleNotGranted, Code::kFailedPrecondition, "role is not granted to the user"},
+      {Reason::kPermissionNotGranted, Code::kFailedPrecondition,
        "permission is not granted to the role"},
-      {ReasonOf(kRootUserMissing), Code::kFailedPrecondition, "root user does not exist"},
-      {ReasonOf(kRootRoleMissing), Code::kFailedPrecondition, "root user does not have root role"},
-      {ReasonOf(kInvalidAuthChange), Code::kInvalidArgument, "invalid auth management"},
-      {ReasonOf(kNotActive), Code::kUnavailable,
+      {Reason::kRootUserMissing, Code::kFailedPrecondition, "root user does not exist"},
+      {Reason::kRootRoleMissing, Code::kFailedPrecondition, "root user does not have root role"},
+      {Reason::kInvalidAuthChange, Code::kInvalidArgument, "invalid auth management"},
+      {Reason::kNotActive, Code::kUnavailable,
        "this cluster is a standby or is fenced: see 'lockstepctl standby status'", Kind::kNotReady,
        Cause::kNotActive},
       // Only a member's own commands get these two.
-      {ReasonOf(kStandbyOutdated), Code::kInternal, "", Kind::kDropped, Cause::kUnspecified,
+      {Reason::kStandbyOutdated, Code::kInternal, "", Kind::kDropped, Cause::kUnspecified,
        "the leader or the standby's state has changed"},
-      {ReasonOf(kStandbyMismatch), Code::kInternal, "", Kind::kInvalid, Cause::kUnspecified,
+      {Reason::kStandbyMismatch, Code::kInternal, "", Kind::kInvalid, Cause::kUnspecified,
        "a change does not continue the history of its key"},
       // etcd's API has no sessions.
-      {ReasonOf(kUnknownSession), Code::kInternal, "", Kind::kUnknownSession, Cause::kUnspecified,
+      {Reason::kUnknownSession, Code::kInternal, "", Kind::kUnknownSession, Cause::kUnspecified,
        "the session has expired or was never opened"},
-      {ReasonOf(kAcknowledged), Code::kInternal, "", Kind::kAcknowledged, Cause::kUnspecified,
+      {Reason::kAcknowledged, Code::kInternal, "", Kind::kAcknowledged, Cause::kUnspecified,
        "the client has already acknowledged the response to this sequence number"},
-      {ReasonOf(kReplyForgotten), Code::kInternal, "", Kind::kAcknowledged, Cause::kUnspecified,
+      {Reason::kReplyForgotten, Code::kInternal, "", Kind::kAcknowledged, Cause::kUnspecified,
        "the command was executed by an earlier attempt, and its response is no longer kept"},
-      {ReasonOf(kTooManyUnacknowledged), Code::kInternal, "", Kind::kTooManyUnacknowledged,
+      {Reason::kTooManyUnacknowledged, Code::kInternal, "", Kind::kTooManyUnacknowledged,
        Cause::kUnspecified, "the session has too many unacknowledged responses"},
-      {ReasonOf(kTooManySessions), Code::kInternal, "", Kind::kTooManySessions, Cause::kUnspecified,
+      {Reason::kTooManySessions, Code::kInternal, "", Kind::kTooManySessions, Cause::kUnspecified,
        "too many sessions: the limit is $SESSIONS, and all are in use; see 'lockstepctl session "
        "list'"},
   };
@@ -146,29 +148,6 @@ std::string ExpandText(std::string_view text, std::string_view detail) {
 
 }  // namespace
 
-Reason ReasonOf(const Refusal& refusal) {
-  switch (refusal.kind) {
-    case RefusalKind::kNotLeader:
-      if (refusal.is_state_unconfirmed || refusal.is_disk_stalled) {
-        return Reason::kMemberUnavailable;
-      }
-      return refusal.leader == NodeId() ? Reason::kNoLeader : Reason::kLeaderChanged;
-    case RefusalKind::kOverloaded:
-      return Reason::kOverloaded;
-    case RefusalKind::kInvalid:
-      return refusal.is_response_too_large ? Reason::kResponseTooLarge : Reason::kInvalid;
-    case RefusalKind::kDropped:
-      return Reason::kDropped;
-    case RefusalKind::kUnknown:
-      return Reason::kTimedOut;
-    case RefusalKind::kNotReady:
-      return Reason::kNotReady;
-    case RefusalKind::kNoSpace:
-      return Reason::kNoSpace;
-  }
-  CORE_ASSERT(false);
-}
-
 Error NativeError(Reason reason, std::string_view detail) {
   const ReasonRow& row = RowOf(reason);
   return {.kind = row.kind,
@@ -184,6 +163,26 @@ absl::Status EtcdError(Reason reason, std::string_view detail) {
     absl::StrAppend(&text, ": ask for less (", std::string(detail), ")");
   }
   return {row.etcd_code, text};
+}
+
+absl::Status EtcdError(const Refusal& refusal) {
+  const bool has_no_leader = refusal.reason == Reason::kNotLeader && refusal.leader == NodeId();
+  return EtcdError(has_no_leader ? Reason::kNoLeader : refusal.reason, refusal.text);
+}
+
+std::optional<Reason> DecodeReason(std::uint32_t reason, std::uint32_t kind) {
+  std::optional<Reason> first_of_kind;
+  for (const ReasonRow& row : ReasonTable()) {
+    if (row.reason < Reason::kNotLeader || row.kind > ErrorKind::kNoSpace ||
+        static_cast<std::uint32_t>(row.kind) != kind) {
+      continue;
+    }
+    if (static_cast<std::uint32_t>(row.reason) == reason) {
+      return row.reason;
+    }
+    first_of_kind = first_of_kind.value_or(row.reason);
+  }
+  return first_of_kind;
 }
 
 std::optional<Error> ParseEtcdError(std::string_view text) {
@@ -203,7 +202,7 @@ std::optional<Error> ParseEtcdError(std::string_view text) {
 }
 
 Error FromRefusal(const Refusal& refusal, std::string_view leader_address) {
-  Error error = NativeError(ReasonOf(refusal), refusal.text);
+  Error error = NativeError(refusal.reason, refusal.text);
   if (error.kind == ErrorKind::kNotLeader) {
     error.leader = refusal.leader;
     error.leader_address = leader_address;
@@ -211,12 +210,10 @@ Error FromRefusal(const Refusal& refusal, std::string_view leader_address) {
   return error;
 }
 
-Error FromCommandError(kv::CommandError error) {
-  return NativeError(ReasonOf(error), AuthErrorText(error));
-}
+Error FromCommandError(Reason error) { return NativeError(error, AuthErrorText(error)); }
 
-std::string_view AuthErrorText(kv::CommandError error) {
-  return error >= kv::CommandError::kNoSpaceAlarm ? RowOf(ReasonOf(error)).etcd_text : "";
+std::string_view AuthErrorText(Reason error) {
+  return error >= Reason::kNoSpaceAlarm ? RowOf(error).etcd_text : "";
 }
 
 Error InvalidError(std::string_view text, ErrorCause cause) {

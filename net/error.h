@@ -72,9 +72,9 @@ struct Error {
 
 // `leader_address` is where clients reach refusal.leader, empty if not known.
 Error FromRefusal(const Refusal& refusal, std::string_view leader_address);
-Error FromCommandError(kv::CommandError error);
+Error FromCommandError(Reason error);
 // etcd's words for the errors of alarms, of permissions and of the Auth service. Empty for all others.
-std::string_view AuthErrorText(kv::CommandError error);
+std::string_view AuthErrorText(Reason error);
 
 // What is wrong with a request's form, found before it reached the replica.
 Error InvalidError(std::string_view text, ErrorCause cause = ErrorCause::kUnspecified);

@@ -17,6 +17,7 @@
 #include "core/kv/auth_types.h"
 #include "core/kv/standby_types.h"
 #include "core/raft/membership.h"
+#include "core/reason.h"
 #include "core/types.h"
 
 namespace lockstep::kv {
@@ -260,48 +261,6 @@ struct SessionClosed {
   friend bool operator==(const SessionClosed&, const SessionClosed&) = default;
 };
 
-// Commands that are certain not to have had an effect. This is said of one entry of the log: a
-// client that sent its command more than once must remember that another copy may have had one.
-enum class CommandError : std::uint8_t {
-  kUnknownSession = 1,     // expired, or never opened
-  kAcknowledged,           // the client had said that it knows the reply to this sequence
-  kTooManyUnacknowledged,  // the session holds as many replies as it may; worth trying later
-  kTooManySessions,        // worth trying later
-  kUndecodable,            // an entry that this version cannot read
-  kReplyForgotten,         // another copy was executed, and its reply is kept no more
-  kReplyTooLarge,          // its reply would have more than kReplyBytesMax
-  kCompacted,              // a revision is asked for whose history is forgotten
-  kFutureRevision,         // one that has not come yet
-  kLeaseNotFound,
-  kLeaseExists,
-  kKeyNotFound,  // a put was to keep the value or the lease of a key that is not there
-  kNoSpaceAlarm,
-  kCorruptAlarm,
-  // The sender is not who may do that.
-  kNoCredentials,
-  kInvalidToken,
-  kOldAuthRevision,  // users or roles have changed since the JWT was issued
-  kPermissionDenied,
-  // Of the Auth service.
-  kAuthNotEnabled,
-  kAuthFailed,
-  kUserNameEmpty,
-  kUserExists,
-  kUserNotFound,
-  kRoleNameEmpty,
-  kRoleExists,
-  kRoleNotFound,
-  kRoleNotGranted,
-  kPermissionNotGranted,
-  kRootUserMissing,
-  kRootRoleMissing,
-  kInvalidAuthChange,
-  kNotActive,  // the cluster is a standby, or is fenced
-  // Of a StandbyCommand.
-  kStandbyOutdated,  // it was prepared for another term, revision or state
-  kStandbyMismatch,  // a change does not continue the history of its key; earlier revisions are applied
-};
-
 // Of the keys and values in one reply, to a transaction or a read, at most.
 inline constexpr std::uint64_t kReplyBytesMax = 256 << 20;
 
@@ -325,9 +284,9 @@ struct LeaseRenewed {
   friend bool operator==(const LeaseRenewed&, const LeaseRenewed&) = default;
 };
 
-using CommandResult = std::variant<TransactionResult, SessionOpened, CommandError, SessionClosed,
-                                   Compacted, LeaseGranted, LeaseRevoked, LeaseRenewed, AuthChanged,
-                                   TokenIssued, AlarmSet, StandbyChanged>;
+using CommandResult =
+    std::variant<TransactionResult, SessionOpened, Reason, SessionClosed, Compacted, LeaseGranted,
+                 LeaseRevoked, LeaseRenewed, AuthChanged, TokenIssued, AlarmSet, StandbyChanged>;
 
 // The rows of the state (core/kv/format/tables.h), opened.
 

@@ -125,15 +125,15 @@ void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine&
   Leading& leading = *leading_;
   RenewalTable& table = exchange_.table();
   const kv::LeaseRow* const row = machine.store().leases().Find(call.lease);
-  std::optional<kv::CommandError> error;
+  std::optional<Reason> error;
   if (!call.is_query && machine.auth().is_enabled()) {
     error = machine.Authorize(call.credentials).Check(kv::CommandView(kv::RenewLease{call.lease}));
   }
   if (!error && !machine.standby().is_active()) {
-    error = kv::CommandError::kNotActive;
+    error = Reason::kNotActive;
   }
   if (!error && row == nullptr) {
-    error = kv::CommandError::kLeaseNotFound;
+    error = Reason::kLeaseNotFound;
   }
   const ClusterTime now = table.Extend(node.cluster_time());
   if (!error && !call.is_query) {

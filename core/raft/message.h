@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/bytes.h"
+#include "core/reason.h"
 #include "core/types.h"
 
 namespace lockstep::raft {
@@ -196,7 +197,7 @@ struct Forward {
 
 // The result of a keep-alive that a quorum has confirmed in memory, or of a query.
 struct LeaseReply {
-  std::uint8_t error = 0;      // a kv::CommandError; 0: none
+  std::uint8_t error = 0;      // a Reason; 0: none
   Duration time_to_live = {};  // for a query, what remains of it by the leader's clock
   Revision revision = {};
   ClusterTime expiry = {};
@@ -208,7 +209,7 @@ struct LeaseReply {
 struct ForwardReply {
   std::uint64_t number = 0;
   LogPosition position;
-  std::uint8_t refusal = 0;              // a lockstep::RefusalKind; 0: none
+  std::optional<Reason> refusal = {};
   std::string text = {};                 // of the refusal, for people
   std::optional<LeaseReply> lease = {};  // instead of a position
 

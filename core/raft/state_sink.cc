@@ -84,7 +84,7 @@ void Tell(const Forward& body, StateSink& sink) {
 void Tell(const ForwardReply& body, StateSink& sink) {
   sink.Number(body.number);
   Tell(body.position, sink);
-  sink.Number(body.refusal);
+  sink.Number(static_cast<std::uint8_t>(body.refusal.value_or(Reason())));
   sink.Text(body.text);
 }
 

@@ -54,10 +54,10 @@ void Administration::Propose(const Request& request, Instant now, raft::Node& no
         requests.Respond(request.id, NotLeaderRefusal(node.leader()));
         return;
       case raft::MembershipRefusal::Kind::kNotNow:
-        requests.Refuse(request.id, RefusalKind::kNotReady, std::move(refusal->text));
+        requests.Refuse(request.id, Reason::kNotReady, std::move(refusal->text));
         return;
       case raft::MembershipRefusal::Kind::kInvalid:
-        requests.Refuse(request.id, RefusalKind::kInvalid, std::move(refusal->text));
+        requests.Refuse(request.id, Reason::kInvalid, std::move(refusal->text));
         return;
     }
   }
@@ -79,13 +79,13 @@ void Administration::Transfer(const Request& request, Instant now, raft::Node& n
   }
   const raft::Member* const member = node.membership().membership.Find(target);
   if (target != NodeId() && (member == nullptr || !member->voter)) {
-    requests.Refuse(request.id, RefusalKind::kInvalid,
+    requests.Refuse(request.id, Reason::kInvalid,
                     "node " + std::to_string(target.value) + " is not a voter");
     return;
   }
   std::string problem = node.TransferLeadership(target, now);
   if (!problem.empty()) {
-    requests.Refuse(request.id, RefusalKind::kNotReady, std::move(problem));
+    requests.Refuse(request.id, Reason::kNotReady, std::move(problem));
     return;
   }
   transfer_ = PendingTransfer{request.id, std::nullopt};
@@ -104,13 +104,13 @@ void Administration::TransferEnded(const raft::TransferEnded& ended, Requests& r
     if (ended.moved) {
       requests.Respond(transfer.request, LeadershipTransferred{ended.target});
     } else {
-      requests.Refuse(transfer.request,
-                      ended.asked ? RefusalKind::kUnknown : RefusalKind::kNotReady, ended.why);
+      requests.Refuse(transfer.request, ended.asked ? Reason::kTimedOut : Reason::kNotReady,
+                      ended.why);
     }
   } else if (ended.moved) {
     requests.Respond(
         transfer.request,
-        Refusal{.kind = RefusalKind::kNotLeader,
+        Refusal{.reason = Reason::kNotLeader,
                 .leader = ended.target,
                 .text = "this node has transferred leadership in order to leave the cluster"});
   } else {

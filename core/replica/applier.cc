@@ -52,7 +52,7 @@ bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests
 std::optional<kv::CommandResult> Applier::TakeResult() {
   std::optional<kv::CommandResult> result = task_.Take();
   const Duration took = last_slice_ - began_;
-  const bool has_failed = result && std::holds_alternative<kv::CommandError>(*result);
+  const bool has_failed = result && std::holds_alternative<Reason>(*result);
   AddApplyTime(took, has_failed ? counts_->failed_entries : counts_->succeeded_entries);
   counts_->slow_entries += took >= kSlowApply ? 1 : 0;
   Abandon();

@@ -45,7 +45,7 @@ void Forwarding::EnqueueLeaseCall(Request request, LeaseId lease, Requests& requ
 }
 
 bool Forwarding::EndsLeaseCall(const raft::ForwardReply& reply) const {
-  if (static_cast<RefusalKind>(reply.refusal) != RefusalKind::kInvalid) {
+  if (reply.refusal != Reason::kInvalid) {
     return reply.lease.has_value();
   }
   const auto found = in_flight_.find(reply.number);
@@ -193,7 +193,7 @@ void Forwarding::RetryOrFail(CommandsByNumber commands, const char* why, const r
     if (command.is_idempotent) {
       Defer(std::move(command), node);
     } else if (requests.Withdraw(command.request)) {
-      requests.Refuse(command.request, RefusalKind::kUnknown, why);
+      requests.Refuse(command.request, Reason::kTimedOut, why);
     }
   }
 }
@@ -219,9 +219,8 @@ void Forwarding::HandleReply(const raft::ForwardReply& reply, const raft::Node& 
     return;
   }
   Command& command = found.mapped();
-  const bool was_applied = reply.refusal == 0 && reply.position.index <= applied;
-  if ((command.waits_for_leader &&
-       static_cast<RefusalKind>(reply.refusal) == RefusalKind::kNotLeader) ||
+  const bool was_applied = !reply.refusal && reply.position.index <= applied;
+  if ((command.waits_for_leader && reply.refusal == Reason::kNotLeader) ||
       (command.is_idempotent && was_applied)) {
     Defer(std::move(command), node);
     return;
@@ -229,12 +228,12 @@ void Forwarding::HandleReply(const raft::ForwardReply& reply, const raft::Node& 
   if (!requests.Withdraw(command.request)) {
     return;  // its deadline has passed
   }
-  if (reply.refusal != 0) {
-    requests.Respond(command.request, Refusal{.kind = static_cast<RefusalKind>(reply.refusal),
-                                              .leader = node.leader(),
-                                              .text = reply.text});
+  if (reply.refusal) {
+    requests.Respond(
+        command.request,
+        Refusal{.reason = *reply.refusal, .leader = node.leader(), .text = reply.text});
   } else if (was_applied) {
-    requests.Refuse(command.request, RefusalKind::kUnknown,
+    requests.Refuse(command.request, Reason::kTimedOut,
                     "the command was applied, but its result did not reach this member");
   } else {
     requests.Accept(command.request, command.deadline, AwaitsEntry{reply.position});
@@ -283,7 +282,7 @@ void Forwarding::Hold(Received received, const raft::Node& node) {
     Respond(oldest->from,
             {.number = oldest->forward.number,
              .position = {},
-             .refusal = static_cast<std::uint8_t>(RefusalKind::kOverloaded),
+             .refusal = Reason::kOverloaded,
              .text = "too many writes wait at the leader; uncommitted-bytes-max is " +
                      std::to_string(bytes_max)},
             node);

@@ -55,7 +55,7 @@ void Replica::Impl::FinishLeaseCall(Request request, const raft::LeaseReply& rep
         node_);
     SubmitRead(std::move(request), node_.now(), reply.expiry);
   } else if (reply.error != 0) {
-    requests_.Respond(request.id, kv::CommandResult(static_cast<kv::CommandError>(reply.error)));
+    requests_.Respond(request.id, kv::CommandResult(static_cast<Reason>(reply.error)));
   } else {
     requests_.Respond(request.id,
                       kv::CommandResult(kv::LeaseRenewed{reply.time_to_live, reply.revision}));

@@ -117,21 +117,18 @@ void Replica::Impl::Submit(Request&& request, Instant now) {
       std::holds_alternative<Read>(request.body) ||
       (std::holds_alternative<kv::RenewLease>(request.body) && RenewsInMemory());
   if (!problem.empty()) {
-    requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
+    requests_.Refuse(request.id, Reason::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
-    requests_.Refuse(request.id, RefusalKind::kOverloaded,
+    requests_.Refuse(request.id, Reason::kOverloaded,
                      "too many pending requests; pending-requests-max is " +
                          std::to_string(config_.limits.pending_requests_max));
   } else if (now >= request.deadline) {
-    requests_.Refuse(request.id, RefusalKind::kOverloaded,
+    requests_.Refuse(request.id, Reason::kOverloaded,
                      "the deadline passed before the request began");
   } else if (node_.role() != raft::Role::kLeader && NeedsNewEntries(request) &&
              ((needs_no_write ? node_.DiskHoldsBack() : node_.DiskStalls()) ||
               (CheckpointStalls(now) && std::holds_alternative<kv::Transact>(request.body)))) {
-    requests_.Respond(request.id, Refusal{.kind = RefusalKind::kNotLeader,
-                                          .leader = node_.leader(),
-                                          .text = kDiskStalled,
-                                          .is_disk_stalled = true});
+    requests_.Respond(request.id, Refusal{Reason::kDiskStalled, node_.leader(), kDiskStalled});
   } else {
     const Index last = node_.log().last_index();
     const bool is_transaction = std::holds_alternative<kv::Transact>(request.body);
@@ -146,10 +143,7 @@ void Replica::Impl::Submit(Request&& request, Instant now) {
 // A read barrier holds a request until a linearizable read could be served. It then returns here with `is_confirmed`.
 void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirmed) {
   if (IsDisputed() && !IsServedInDispute(request)) {
-    requests_.Respond(request.id, Refusal{.kind = RefusalKind::kNotLeader,
-                                          .leader = {},
-                                          .text = kDataInconsistent,
-                                          .is_state_unconfirmed = true});
+    requests_.Refuse(request.id, Reason::kDataInconsistent, kDataInconsistent);
   } else if (AwaitsSkip()) {
     held_.Hold(std::move(request), requests_);
   } else if (const auto* read = std::get_if<Read>(&request.body)) {
@@ -170,7 +164,7 @@ void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirm
       if (const auto denial = machine_.Authorize(request.credentials).Check(*read)) {
         requests_.Respond(request.id, kv::CommandResult(*denial));
       } else {
-        requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(conflict));
+        requests_.Refuse(request.id, Reason::kInvalid, std::move(conflict));
       }
       return;
     }
@@ -243,16 +237,16 @@ void Replica::Impl::AdmitCommand(Request&& request, Instant now, bool is_confirm
   const Bytes payload = EncodeForCluster(request);
   kv::CommandView command;
   if (!kv::ReadCommand(payload, command)) {
-    requests_.Refuse(request.id, RefusalKind::kInvalid,
+    requests_.Refuse(request.id, Reason::kInvalid,
                      "the request takes " + std::to_string(payload.size()) +
                          " bytes in the log; the limit of an entry is " +
                          std::to_string(kv::kCommandBytesMax));
     return;
   }
   const auto* const transact = std::get_if<kv::TransactView>(&command);
-  const std::optional<kv::CommandError> denial =
-      machine_.auth().is_enabled() ? machine_.Authorize(request.credentials).Check(command)
-                                   : std::nullopt;
+  const std::optional<Reason> denial = machine_.auth().is_enabled()
+                                           ? machine_.Authorize(request.credentials).Check(command)
+                                           : std::nullopt;
   if (denial && is_confirmed) {
     requests_.Respond(request.id, kv::CommandResult(*denial));
     return;
@@ -302,15 +296,15 @@ Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog(bool lets_renewals_pass) 
 
 Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, const Bytes& payload,
                                                const kv::Credentials& credentials, Instant now) {
-  const auto refuse = [](RefusalKind kind, std::string text) {
-    return Refusal{.kind = kind, .leader = {}, .text = std::move(text)};
+  const auto refuse = [](Reason reason, std::string text) {
+    return Refusal{.reason = reason, .leader = {}, .text = std::move(text)};
   };
   if (node_.role() != raft::Role::kLeader) {
     return NotLeaderRefusal(node_.leader());
   }
   if (IsDisputed() &&
       !IsExecutedInDispute(command)) {  // forwarded by a member that does not refuse it yet
-    return refuse(RefusalKind::kNotReady, kDataInconsistent);
+    return refuse(Reason::kDataInconsistent, kDataInconsistent);
   }
   const auto* transact = std::get_if<kv::TransactView>(&command);
   if (IsLogFull() && (transact != nullptr || std::holds_alternative<kv::GrantLease>(command) ||
@@ -326,7 +320,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, c
   }
   if (std::string conflict = transact == nullptr ? "" : ConflictWithMachine(*transact);
       !conflict.empty()) {
-    return refuse(RefusalKind::kInvalid, std::move(conflict));
+    return refuse(Reason::kInvalid, std::move(conflict));
   }
   const std::uint64_t growth = memory_.has_limit() ? IndexGrowth::Of(command) : 0;
   const Fit fit = growth == 0 || node_.LacksSpace()             ? Fit::kYes
@@ -337,24 +331,20 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, c
     return AwaitAppliedLog(/*lets_renewals_pass=*/true);
   }
   if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(command))) {
-    return refuse(RefusalKind::kNoSpace,
-                  "no space for more data: only deletes and reads are served");
+    return refuse(Reason::kNoSpace, "no space for more data: only deletes and reads are served");
   }
   // The entry follows the log's latest configuration, which a restarted leader may not have applied
   // yet when a follower forwards a command.
   if (kv::VersionOf(command) > node_.membership().membership.rules) {
-    return refuse(RefusalKind::kNotReady,
+    return refuse(Reason::kNotReady,
                   "the cluster version is too low for this request: upgrade all members");
   }
   if (transact != nullptr && MaySort(transact->transaction) &&
       kv::SortsTooManyValues(machine_.store(), transact->transaction, kv::kReplyBytesMax)) {
-    Refusal refusal =
-        refuse(RefusalKind::kInvalid, "a transaction that writes may sort at most " +
-                                          std::to_string(kv::kSortedKeysMax) + " keys and " +
-                                          std::to_string(kv::kReplyBytesMax) +
-                                          " bytes by value: use smaller ranges");
-    refusal.is_response_too_large = true;
-    return refusal;
+    return refuse(Reason::kResponseTooLarge, "a transaction that writes may sort at most " +
+                                                 std::to_string(kv::kSortedKeysMax) + " keys and " +
+                                                 std::to_string(kv::kReplyBytesMax) +
+                                                 " bytes by value: use smaller ranges");
   }
   if (transact != nullptr && MayKeepValues(transact->transaction)) {
     // Every member must apply the entry, so its cost must be certain. Entries that are not applied may enlarge the values.
@@ -366,7 +356,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, c
       return AwaitAppliedLog();
     }
     if (cost.kept_values > 1 && cost.kept_bytes > CopiedBytesMax()) {
-      return refuse(RefusalKind::kInvalid,
+      return refuse(Reason::kInvalid,
                     "the puts with ignore_value would copy " + std::to_string(cost.kept_bytes) +
                         " bytes, but memory-bytes-max allows " + std::to_string(CopiedBytesMax()) +
                         ": use several transactions");
@@ -378,7 +368,7 @@ Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, c
       case raft::ProposalRefusal::kNotLeader:
         return NotLeaderRefusal(node_.leader());
       case raft::ProposalRefusal::kTransferring:
-        return refuse(RefusalKind::kOverloaded, "a leadership transfer is in progress");
+        return refuse(Reason::kOverloaded, "a leadership transfer is in progress");
       case raft::ProposalRefusal::kTooMuchUncommitted:
         log_full_at_ = node_.commit_index();
         return std::nullopt;
@@ -434,15 +424,14 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   }
   const Proposal proposed = command != nullptr ? Propose(*command, payload, credentials, now)
                             : !leads           ? NotLeaderRefusal(node_.leader())
-                                               : Refusal{.kind = RefusalKind::kInvalid,
+                                               : Refusal{.reason = Reason::kInvalid,
                                                          .leader = {},
                                                          .text = "the forwarded command cannot be decoded"};
   if (!proposed) {
     return forwarding_.Hold(std::move(received), node_);
   }
   if (const auto* refusal = std::get_if<Refusal>(&*proposed)) {
-    reply.refusal = static_cast<std::uint8_t>(node_.is_transferring() ? RefusalKind::kNotLeader
-                                                                      : refusal->kind);
+    reply.refusal = node_.is_transferring() ? Reason::kNotLeader : refusal->reason;
     reply.text = refusal->text;
   } else {
     reply.position = std::get<raft::LogPosition>(*proposed);

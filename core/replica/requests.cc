@@ -114,12 +114,12 @@ void Requests::Respond(RequestId id, decltype(Reply::result) result, bool is_cou
   replies_.push_back({.id = id, .result = std::move(result), .is_counted = is_counted});
 }
 
-void Requests::Refuse(RequestId id, RefusalKind kind, std::string text) {
-  Respond(id, Refusal{.kind = kind, .leader = {}, .text = std::move(text)});
+void Requests::Refuse(RequestId id, Reason reason, std::string text) {
+  Respond(id, Refusal{.reason = reason, .leader = {}, .text = std::move(text)});
 }
 
 Refusal NotLeaderRefusal(NodeId leader) {
-  return {.kind = RefusalKind::kNotLeader, .leader = leader, .text = "this node is not the leader"};
+  return {.reason = Reason::kNotLeader, .leader = leader, .text = "this node is not the leader"};
 }
 
 bool Requests::Withdraw(RequestId id) {
@@ -149,7 +149,7 @@ void Requests::Expire(Instant now) {
     if (const auto waiter = FindWaiter(due.index, due.request); waiter != waiters_.end()) {
       RemoveIfCommand(waiter);
     }
-    Refuse(due.request, RefusalKind::kUnknown, "the deadline passed");
+    Refuse(due.request, Reason::kTimedOut, "the deadline passed");
   }
 }
 
@@ -162,7 +162,7 @@ void Requests::Cancel(RequestId id) {
     }
     RemoveIfCommand(waiter);
   }
-  Refuse(id, RefusalKind::kUnknown, "the request timed out or was canceled");
+  Refuse(id, Reason::kTimedOut, "the request timed out or was canceled");
 }
 
 Instant Requests::next_deadline() const {
@@ -174,7 +174,7 @@ void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandR
     const Waiter waiter = waiters_.front();
     RemoveIfCommand(waiters_.begin());
     if (waiter.position.term != entry.term) {
-      Refuse(waiter.request, RefusalKind::kDropped, kOverwritten);
+      Refuse(waiter.request, Reason::kDropped, kOverwritten);
     } else if (!waiter.is_command) {
       waiters_.pop_front();
       await_leaving_joint_.insert(waiter.request);
@@ -197,7 +197,7 @@ void Requests::TermApplied(Term term) {
   for (const Waiter& waiter : Waiters(waiters_)) {
     if (waiter.position.term < term) {
       RemoveIfCommand(FindWaiter(waiter.position.index, waiter.request));
-      Refuse(waiter.request, RefusalKind::kDropped, kOverwritten);
+      Refuse(waiter.request, Reason::kDropped, kOverwritten);
     }
   }
 }
@@ -217,10 +217,10 @@ void Requests::SnapshotApplied(Index applied) {
   while (HasWaiterUpTo(applied)) {
     const RequestId request = waiters_.front().request;
     RemoveIfCommand(waiters_.begin());
-    Refuse(request, RefusalKind::kUnknown, kSkipped);
+    Refuse(request, Reason::kTimedOut, kSkipped);
   }
   while (!await_leaving_joint_.empty()) {
-    Refuse(*await_leaving_joint_.begin(), RefusalKind::kUnknown, kSkipped);
+    Refuse(*await_leaving_joint_.begin(), Reason::kTimedOut, kSkipped);
   }
 }
 

@@ -98,7 +98,7 @@ class Requests {
   // Queues the reply, and removes the request if it was accepted. With `is_counted`, the reply counts against the
   // memory budget of reads until it is delivered.
   void Respond(RequestId id, decltype(Reply::result) result, bool is_counted = false);
-  void Refuse(RequestId id, RefusalKind kind, std::string text);
+  void Refuse(RequestId id, Reason reason, std::string text);
 
   // Removes a request without a reply; the caller must accept it again or respond. Returns false if it is no longer
   // pending. REQUIRES: the request awaits no entry.

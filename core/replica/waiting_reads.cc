@@ -27,7 +27,7 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
   Refusal refusal = NotLeaderRefusal(leader);
   if (read != nullptr && read->consistency == Consistency::kSerializable) {
     refusal.text = kStateUnconfirmed;
-    refusal.is_state_unconfirmed = true;
+    refusal.reason = Reason::kStateUnconfirmed;
   } else {
     refusal.text += ", and the leader has changed or does not respond";
   }
@@ -94,10 +94,7 @@ std::uint64_t MemoryOfResult(const Request& write, std::uint64_t bytes) {
 }
 
 Refusal ResponseTooLarge(std::string text) {
-  return {.kind = RefusalKind::kInvalid,
-          .leader = {},
-          .text = std::move(text),
-          .is_response_too_large = true};
+  return {.reason = Reason::kResponseTooLarge, .text = std::move(text)};
 }
 
 // Postpones the expiries in `result` by the renewals in memory, and sorts the leases again.
@@ -119,13 +116,12 @@ kv::Task<> AddRenewals(const kv::Leases& leases, const RenewalTable& renewals, C
 }
 
 // Fills `result` from the state, or returns an error.
-kv::Task<std::optional<kv::CommandError>> ExecuteRead(const AwaitsRead& awaited,
-                                                      const kv::Machine& machine,
-                                                      const RenewalTable& renewals, kv::Work& work,
-                                                      ReadResult* result) {
+kv::Task<std::optional<Reason>> ExecuteRead(const AwaitsRead& awaited, const kv::Machine& machine,
+                                            const RenewalTable& renewals, kv::Work& work,
+                                            ReadResult* result) {
   const Read& read = awaited.read;
   const kv::Store& store = machine.store();
-  std::optional<kv::CommandError> error;
+  std::optional<Reason> error;
   work.CountItem();
   if (read.auth) {
     co_return machine.auth().Read(*read.auth, &result->auth);
@@ -161,9 +157,8 @@ kv::Task<std::optional<kv::CommandError>> ExecuteRead(const AwaitsRead& awaited,
   co_return error;
 }
 
-kv::Task<std::optional<kv::CommandError>> ReserveResult(const Read& read,
-                                                        const kv::Machine& machine,
-                                                        kv::Work& work) {
+kv::Task<std::optional<Reason>> ReserveResult(const Read& read, const kv::Machine& machine,
+                                              kv::Work& work) {
   const kv::TransactionView transaction(*read.transaction);
   co_await machine.store().ReserveResult(transaction, work);
   co_return std::nullopt;
@@ -183,7 +178,7 @@ struct WaitingReads::Running {
   ValueLoads::Work work;
   std::uint64_t index_bytes;  // at the start
   ReadResult result;
-  kv::Task<std::optional<kv::CommandError>> task;
+  kv::Task<std::optional<Reason>> task;
   std::optional<Revision> oldest;  // OldestNeeded()
   bool blocks_apply = false;       // an entry that would preempt the read must wait
   bool has_paused = false;         // at the end of a slice
@@ -541,7 +536,7 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
       return Finish(id, kv::CommandResult(*denial), requests);
     }
     if (!machine.standby().is_active() && NeedsActiveCluster(*awaited, machine.standby())) {
-      return Finish(id, kv::CommandResult(kv::CommandError::kNotActive), requests);
+      return Finish(id, kv::CommandResult(Reason::kNotActive), requests);
     }
     running = std::make_unique<Running>(loads_, machine, limits_, id);
     running->oldest = oldest;
@@ -641,7 +636,7 @@ void WaitingReads::FinishOrQueue(RequestId id, const AwaitsRead& awaited,
     requests.ExtendDeadline(id, awaited.running_deadline);
     without_history_ += running->oldest ? 0U : 1U;
     running_.emplace(id, std::move(running));
-  } else if (const std::optional<kv::CommandError> error = running->task.Take()) {
+  } else if (const std::optional<Reason> error = running->task.Take()) {
     Finish(id, kv::CommandResult(*error), requests);
   } else if (awaited.reserves_result) {
     resumed_.push_back(id);

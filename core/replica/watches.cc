@@ -29,10 +29,10 @@ std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
 }
 
 // Returns why the watch must not exist. A fenced cluster makes no revisions, so its watches would stay silent.
-std::optional<kv::CommandError> DenialOf(const CreateWatch& watch, const kv::Authorizer& authorizer,
-                                         const kv::Machine& machine) {
+std::optional<Reason> DenialOf(const CreateWatch& watch, const kv::Authorizer& authorizer,
+                               const kv::Machine& machine) {
   if (machine.standby().state().mode == kv::ClusterMode::kFenced && !watch.outlasts_fence) {
-    return kv::CommandError::kNotActive;
+    return Reason::kNotActive;
   }
   return authorizer.CheckRead(watch.keys.key, watch.keys.end);
 }
@@ -175,7 +175,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   }
   const kv::KeyRange& keys = request.keys;
   const kv::Authorizer authorizer = machine.Authorize(request.credentials);
-  if (const std::optional<kv::CommandError> denial = DenialOf(request, authorizer, machine)) {
+  if (const std::optional<Reason> denial = DenialOf(request, authorizer, machine)) {
     return Send(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(), *denial});
   }
   if (!keys.end.empty() && keys.end != kv::kNoEnd && keys.end <= keys.key) {

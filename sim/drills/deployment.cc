@@ -277,7 +277,7 @@ std::vector<server::ReplyResult> Deployment::ExecuteAll(const SimNode& node,
        replies->size() < requests.size() && scheduler_.now() < end;) {
     RunNext();
   }
-  std::vector<server::ReplyResult> results(requests.size(), server::Unserved::kOutcomeUnknown);
+  std::vector<server::ReplyResult> results(requests.size(), Refusal{Reason::kStoppedInFlight});
   for (auto& [i, reply] : *replies) {
     results[i] = std::move(reply);
   }

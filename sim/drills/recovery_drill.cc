@@ -326,7 +326,7 @@ class RecoveryDrill : public OfflineDrill {
           cluster.Execute(node, Read{.range = kv::Range{.keys = {"k"}, .revision = lost}});
       const std::vector<WatchResponse> responses =
           cluster.Watch(node, {.keys = {"k"}, .start = lost});
-      if (CommandResultAs<kv::CommandError>(read) == nullptr ||
+      if (CommandResultAs<Reason>(read) == nullptr ||
           !std::holds_alternative<WatchCanceled>(responses.back().said)) {
         Fail("revision ", lost,
              " can be read or watched, but must be compacted because the old cluster "
@@ -424,8 +424,8 @@ class RecoveryDrill : public OfflineDrill {
     const std::vector<server::RequestBody> in_flight = CommandsInFlight();
     const std::vector<server::ReplyResult> responses = cluster.ExecuteAll(node, in_flight);
     for (std::size_t i = 0; i < responses.size(); ++i) {
-      if (const auto* error = CommandResultAs<kv::CommandError>(responses[i]);
-          error == nullptr || *error != kv::CommandError::kUnknownSession) {
+      if (const auto* error = CommandResultAs<Reason>(responses[i]);
+          error == nullptr || *error != Reason::kUnknownSession) {
         Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session,
              " of the old cluster, but must reject it as unknown");
       }

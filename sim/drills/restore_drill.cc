@@ -367,7 +367,7 @@ class RestoreDrill : public OfflineDrill {
     const std::uint64_t issued = judge_.reference().auth().revision + kLaterChanges;
     for (const auto& [name, user] : expected.users) {
       if (expected.is_enabled && auth.Resolve({kv::Credentials::Proof::kJwt, name, issued}).error !=
-                                     kv::CommandError::kOldAuthRevision) {
+                                     Reason::kOldAuthRevision) {
         Fail("the restored node accepts a JWT of auth revision ", issued,
              ", but must refuse every JWT of the old cluster");
       }

@@ -13,6 +13,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "net/error.h"
+#include "net/reason.h"
 #include "sim/history/history.h"
 
 namespace lockstep::sim {
@@ -73,9 +74,9 @@ std::string BodyText(const raft::Forward& body) {
 
 std::string BodyText(const raft::ForwardReply& body) {
   return "ForwardReply number=" + Number(body.number) +
-         (body.lease          ? " lease"
-          : body.refusal == 0 ? " position=" + Describe(body.position)
-                              : " refused: " + body.text);
+         (body.lease      ? " lease"
+          : !body.refusal ? " position=" + Describe(body.position)
+                          : " refused: " + body.text);
 }
 
 std::string BodyText(const raft::RenewalsRequest& body) {
@@ -223,24 +224,8 @@ std::string BodyText(const TransferLeadership&) { return "transfer leadership"; 
 
 // ---- Replies
 
-const char* RefusalName(RefusalKind kind) {
-  switch (kind) {
-    case RefusalKind::kNotLeader:
-      return "not leader";
-    case RefusalKind::kOverloaded:
-      return "overloaded";
-    case RefusalKind::kInvalid:
-      return "invalid";
-    case RefusalKind::kDropped:
-      return "dropped";
-    case RefusalKind::kUnknown:
-      return "unknown";
-    case RefusalKind::kNotReady:
-      return "not ready";
-    case RefusalKind::kNoSpace:
-      return "no space";
-  }
-  return "?";
+std::string RefusalName(Reason reason) {
+  return absl::StrReplaceAll(std::string(net::Name(net::NativeError(reason).kind)), {{"-", " "}});
 }
 
 std::string BodyText(const kv::TransactionResult& result) {
@@ -272,9 +257,7 @@ std::string BodyText(const kv::AuthChanged&) { return "done"; }
 std::string BodyText(const kv::TokenIssued&) { return "done"; }
 std::string BodyText(const kv::AlarmSet&) { return "done"; }
 std::string BodyText(const kv::StandbyChanged&) { return "done"; }
-std::string BodyText(kv::CommandError error) {
-  return "error: " + net::FromCommandError(error).text;
-}
+std::string BodyText(Reason error) { return "error: " + net::FromCommandError(error).text; }
 
 template <class... Bodies>
 std::string VariantText(const std::variant<Bodies...>& any) {
@@ -472,7 +455,7 @@ std::string Describe(const raft::Event& event) {
 
 std::string Describe(const Reply& reply) {
   if (const auto* refusal = std::get_if<Refusal>(&reply.result)) {
-    return absl::StrCat(RefusalName(refusal->kind), ": ", refusal->text);
+    return absl::StrCat(RefusalName(refusal->reason), ": ", refusal->text);
   }
   if (const auto* read = std::get_if<ReadResult>(&reply.result)) {
     return "read at revision " + Number(read->revision.value) +

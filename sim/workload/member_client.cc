@@ -225,7 +225,7 @@ void MemberClient::Reshape(std::uint64_t group) {
       return world_.probes.Count(Probe::kMembershipChanged);
     }
     if (const auto* refusal = std::get_if<Refusal>(&**reply)) {
-      if (refusal->kind == RefusalKind::kInvalid) {
+      if (refusal->reason == Reason::kInvalid) {
         return world_.probes.Count(Probe::kMembershipChangeInvalid);
       }
       leader_ = refusal->leader;

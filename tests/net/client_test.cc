@@ -21,11 +21,11 @@ FakeNode::Answer Do(Step step) { return {step, std::nullopt}; }
 FakeNode::Answer Refuse(Error error) { return {Step::kServe, std::move(error)}; }
 
 Error NotLeader(const std::string& leader_address) {
-  return FromRefusal({RefusalKind::kNotLeader, {1}, "follower"}, leader_address);
+  return FromRefusal({Reason::kNotLeader, {1}, "follower"}, leader_address);
 }
-Error Dropped() { return FromRefusal({RefusalKind::kDropped, {}, "overwritten"}, ""); }
-Error Overloaded() { return FromRefusal({RefusalKind::kOverloaded, {}, "full"}, ""); }
-Error UnknownSession() { return FromCommandError(kv::CommandError::kUnknownSession); }
+Error Dropped() { return FromRefusal({Reason::kDropped, {}, "overwritten"}, ""); }
+Error Overloaded() { return FromRefusal({Reason::kOverloaded, {}, "full"}, ""); }
+Error UnknownSession() { return FromCommandError(Reason::kUnknownSession); }
 
 class ClientTest : public testing::Test {
  protected:

@@ -92,11 +92,11 @@ grpc::ServerUnaryReactor* FakeNode::Put(grpc::CallbackServerContext* context,
     const v1::Session& session = request->session();
     const auto open = cluster_->sessions.find(session.id());
     if (open == cluster_->sessions.end()) {
-      return FromCommandError(kv::CommandError::kUnknownSession);
+      return FromCommandError(Reason::kUnknownSession);
     }
     open->second = std::max(open->second, session.acknowledged());
     if (session.sequence() <= open->second) {
-      return FromCommandError(kv::CommandError::kAcknowledged);
+      return FromCommandError(Reason::kAcknowledged);
     }
     auto [reply, is_new] = cluster_->replies.try_emplace({session.id(), session.sequence()});
     if (is_new) {

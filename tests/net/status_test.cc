@@ -21,29 +21,23 @@ struct Row {
   bool certain;
 };
 
-Error NotLeader() {
-  return FromRefusal({RefusalKind::kNotLeader, {3}, "follower"}, "127.0.0.1:1234");
-}
+Error NotLeader() { return FromRefusal({Reason::kNotLeader, {3}, "follower"}, "127.0.0.1:1234"); }
 
 std::vector<Row> Table() {
   using grpc::StatusCode;
   return {
       {NotLeader(), StatusCode::UNAVAILABLE, true},
-      {FromRefusal({RefusalKind::kOverloaded, {}, "full"}, ""), StatusCode::RESOURCE_EXHAUSTED,
-       true},
-      {FromRefusal({RefusalKind::kInvalid, {}, "key is empty"}, ""), StatusCode::INVALID_ARGUMENT,
-       true},
-      {FromRefusal({RefusalKind::kDropped, {}, "overwritten"}, ""), StatusCode::ABORTED, true},
-      {FromRefusal({RefusalKind::kUnknown, {}, "deposed"}, ""), StatusCode::UNKNOWN, false},
-      {FromRefusal({RefusalKind::kNoSpace, {}, "no space"}, ""), StatusCode::RESOURCE_EXHAUSTED,
-       true},
-      {FromCommandError(kv::CommandError::kUnknownSession), StatusCode::FAILED_PRECONDITION, true},
-      {FromCommandError(kv::CommandError::kAcknowledged), StatusCode::FAILED_PRECONDITION, true},
-      {FromCommandError(kv::CommandError::kTooManyUnacknowledged), StatusCode::RESOURCE_EXHAUSTED,
-       true},
-      {FromCommandError(kv::CommandError::kTooManySessions), StatusCode::RESOURCE_EXHAUSTED, true},
-      {FromCommandError(kv::CommandError::kUndecodable), StatusCode::UNIMPLEMENTED, true},
-      {FromCommandError(kv::CommandError::kLeaseNotFound), StatusCode::INVALID_ARGUMENT, true},
+      {FromRefusal({Reason::kOverloaded, {}, "full"}, ""), StatusCode::RESOURCE_EXHAUSTED, true},
+      {FromRefusal({Reason::kInvalid, {}, "key is empty"}, ""), StatusCode::INVALID_ARGUMENT, true},
+      {FromRefusal({Reason::kDropped, {}, "overwritten"}, ""), StatusCode::ABORTED, true},
+      {FromRefusal({Reason::kTimedOut, {}, "deposed"}, ""), StatusCode::UNKNOWN, false},
+      {FromRefusal({Reason::kNoSpace, {}, "no space"}, ""), StatusCode::RESOURCE_EXHAUSTED, true},
+      {FromCommandError(Reason::kUnknownSession), StatusCode::FAILED_PRECONDITION, true},
+      {FromCommandError(Reason::kAcknowledged), StatusCode::FAILED_PRECONDITION, true},
+      {FromCommandError(Reason::kTooManyUnacknowledged), StatusCode::RESOURCE_EXHAUSTED, true},
+      {FromCommandError(Reason::kTooManySessions), StatusCode::RESOURCE_EXHAUSTED, true},
+      {FromCommandError(Reason::kUndecodable), StatusCode::UNIMPLEMENTED, true},
+      {FromCommandError(Reason::kLeaseNotFound), StatusCode::INVALID_ARGUMENT, true},
       {InvalidError("keys is empty"), StatusCode::INVALID_ARGUMENT, true},
       {OverloadedError("queue"), StatusCode::RESOURCE_EXHAUSTED, true},
       {ShuttingDownError(), StatusCode::UNAVAILABLE, true},
@@ -104,7 +98,7 @@ TEST(EtcdErrorTest, WhatIsCertain) {
   };
   EXPECT_EQ(
       error(StatusCode::kOutOfRange, "etcdserver: mvcc: required revision has been compacted"),
-      FromCommandError(kv::CommandError::kCompacted));
+      FromCommandError(Reason::kCompacted));
   EXPECT_FALSE(error(StatusCode::kUnavailable,
                      "etcdserver: request timed out, possibly due to connection lost")
                    .certain);

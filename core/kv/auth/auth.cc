@@ -88,16 +88,16 @@ Principal Auth::Resolve(const Credentials& credentials) const {
   if (credentials.proof == Proof::kToken) {
     const auto token = tokens_.find({credentials.number});
     if (token == tokens_.end() || token->second.digest != credentials.name) {
-      return {.error = CommandError::kInvalidToken};
+      return {.error = Reason::kInvalidToken};
     }
     sender.name = token->second.user;
   } else if (credentials.proof == Proof::kInvalid) {
-    return {.error = CommandError::kInvalidToken};
+    return {.error = Reason::kInvalidToken};
   }
   const UserRow* const user = FindUser(sender.name);
   if (credentials.proof == Proof::kJwt) {
     if (user != nullptr && credentials.number < user->password_revision) {
-      return {.error = CommandError::kOldAuthRevision};
+      return {.error = Reason::kOldAuthRevision};
     }
     sender.has_old_revision = credentials.number < state_.revision;
   }
@@ -139,7 +139,7 @@ bool Auth::Permits(std::string_view name, Permission::Type type, std::string_vie
 
 // ---- Users and roles
 
-std::optional<CommandError> Auth::Execute(const AuthChange& change, Index index) {
+std::optional<Reason> Auth::Execute(const AuthChange& change, Index index) {
   switch (change.action) {
     case Action::kEnable:
       return Enable();
@@ -147,21 +147,21 @@ std::optional<CommandError> Auth::Execute(const AuthChange& change, Index index)
       Disable();
       return std::nullopt;
     case Action::kAddUser: {
-      if (change.user.empty()) return CommandError::kUserNameEmpty;
+      if (change.user.empty()) return Reason::kUserNameEmpty;
       const UserRow user{.number = index,
                          .name = change.user,
                          .password_hash = change.no_password ? "" : change.password_hash,
                          .no_password = change.no_password,
                          .password_revision = state_.revision + 1};
-      if (!users_.emplace(user.name, user).second) return CommandError::kUserExists;
+      if (!users_.emplace(user.name, user).second) return Reason::kUserExists;
       rows_.Put(ToRow(user));
       BumpRevision();
       return std::nullopt;
     }
     case Action::kAddRole: {
-      if (change.role.empty()) return CommandError::kRoleNameEmpty;
+      if (change.role.empty()) return Reason::kRoleNameEmpty;
       const RoleRow role{.number = index, .name = change.role};
-      if (!roles_.emplace(role.name, role).second) return CommandError::kRoleExists;
+      if (!roles_.emplace(role.name, role).second) return Reason::kRoleExists;
       rows_.Put(ToRow(role));
       BumpRevision();
       return std::nullopt;
@@ -176,10 +176,10 @@ std::optional<CommandError> Auth::Execute(const AuthChange& change, Index index)
 }
 
 // As in etcd, enabling does not change the auth revision.
-std::optional<CommandError> Auth::Enable() {
+std::optional<Reason> Auth::Enable() {
   const UserRow* const root = FindUser(kRoot);
-  if (root == nullptr) return CommandError::kRootUserMissing;
-  if (!HasRootRole(*root)) return CommandError::kRootRoleMissing;
+  if (root == nullptr) return Reason::kRootUserMissing;
+  if (!HasRootRole(*root)) return Reason::kRootRoleMissing;
   state_.is_enabled = true;
   rows_.Put(ToRow(state_));
   return std::nullopt;
@@ -191,13 +191,13 @@ void Auth::Disable() {
   BumpRevision();
 }
 
-std::optional<CommandError> Auth::ChangeUser(const AuthChange& change) {
+std::optional<Reason> Auth::ChangeUser(const AuthChange& change) {
   const bool removes_root =
       change.user == kRoot && (change.action == Action::kDeleteUser ||
                                (change.action == Action::kRevokeRole && change.role == kRoot));
-  if (removes_root && is_enabled()) return CommandError::kInvalidAuthChange;
+  if (removes_root && is_enabled()) return Reason::kInvalidAuthChange;
   const auto found = users_.find(change.user);
-  if (found == users_.end()) return CommandError::kUserNotFound;
+  if (found == users_.end()) return Reason::kUserNotFound;
   UserRow& user = found->second;
   const auto role = std::lower_bound(user.roles.begin(), user.roles.end(), change.role);
   const bool has_role = role != user.roles.end() && *role == change.role;
@@ -213,12 +213,12 @@ std::optional<CommandError> Auth::ChangeUser(const AuthChange& change) {
     user.password_hash = user.no_password ? "" : change.password_hash;
     user.password_revision = state_.revision + 1;
   } else if (change.action == Action::kGrantRole) {
-    if (change.role != kRoot && !roles_.contains(change.role)) return CommandError::kRoleNotFound;
+    if (change.role != kRoot && !roles_.contains(change.role)) return Reason::kRoleNotFound;
     if (has_role) return std::nullopt;
-    if (!CanGrowBy(user, change.role.size())) return CommandError::kInvalidAuthChange;
+    if (!CanGrowBy(user, change.role.size())) return Reason::kInvalidAuthChange;
     user.roles.insert(role, change.role);
   } else {
-    if (!has_role) return CommandError::kRoleNotGranted;
+    if (!has_role) return Reason::kRoleNotGranted;
     user.roles.erase(role);
   }
   rows_.Put(ToRow(user));
@@ -226,14 +226,14 @@ std::optional<CommandError> Auth::ChangeUser(const AuthChange& change) {
   return std::nullopt;
 }
 
-std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
+std::optional<Reason> Auth::ChangeRole(const AuthChange& change) {
   const Permission& permission = change.permission;
   if ((change.action == Action::kDeleteRole && change.role == kRoot && is_enabled()) ||
       (change.action == Action::kGrantPermission && !IsValid(permission))) {
-    return CommandError::kInvalidAuthChange;
+    return Reason::kInvalidAuthChange;
   }
   const auto found = roles_.find(change.role);
-  if (found == roles_.end()) return CommandError::kRoleNotFound;
+  if (found == roles_.end()) return Reason::kRoleNotFound;
   RoleRow& role = found->second;
   if (change.action == Action::kDeleteRole) {
     for (auto& [name, user] : users_) {
@@ -249,7 +249,7 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
     return each.key == permission.key && each.end == permission.end;
   };
   if (change.action == Action::kRevokePermission) {
-    if (std::erase_if(all, has_range) == 0) return CommandError::kPermissionNotGranted;
+    if (std::erase_if(all, has_range) == 0) return Reason::kPermissionNotGranted;
   } else if (std::any_of(all.begin(), all.end(), has_range)) {
     std::replace_if(all.begin(), all.end(), has_range,
                     permission);  // etcd's files may have duplicates
@@ -258,19 +258,19 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
                             [&](const Permission& each) { return each.key > permission.key; }),
                permission);
   } else {
-    return CommandError::kInvalidAuthChange;
+    return Reason::kInvalidAuthChange;
   }
   rows_.Put(ToRow(role));
   BumpRevision();
   return std::nullopt;
 }
 
-std::optional<CommandError> Auth::ReplaceUsersAndRoles(const AuthRows& rows, Index last_number) {
+std::optional<Reason> Auth::ReplaceUsersAndRoles(const AuthRows& rows, Index last_number) {
   Summary summary;
   summary.applied_index = last_number;
   std::string error;
   std::optional<Auth> next = FromRows(summary, rows, &error);
-  if (!next) return CommandError::kInvalidAuthChange;
+  if (!next) return Reason::kInvalidAuthChange;
   for (auto each = tokens_.begin(); each != tokens_.end();) {
     const TokenRow& token = (each++)->second;
     const UserRow* const before = FindUser(token.user);
@@ -298,7 +298,7 @@ void Auth::BumpRevision() {
   permission_cache_.clear();
 }
 
-std::optional<CommandError> Auth::Read(const AuthQuery& query, AuthInfo* info) const {
+std::optional<Reason> Auth::Read(const AuthQuery& query, AuthInfo* info) const {
   using Kind = AuthQuery::Kind;
   info->is_enabled = is_enabled();
   info->revision = state_.revision;
@@ -308,19 +308,19 @@ std::optional<CommandError> Auth::Read(const AuthQuery& query, AuthInfo* info) c
   } else if (query.kind == Kind::kRoles) {
     info->names = NamesOf(roles_);
   } else if (query.kind == Kind::kUser) {
-    if (user == nullptr) return CommandError::kUserNotFound;
+    if (user == nullptr) return Reason::kUserNotFound;
     info->names = user->roles;
   } else if (query.kind == Kind::kRole) {
     const auto role = roles_.find(query.name);
-    if (role == roles_.end()) return CommandError::kRoleNotFound;
+    if (role == roles_.end()) return Reason::kRoleNotFound;
     if (query.name == kRoot) {
       info->permissions = {{"", std::string(kNoEnd), Permission::Type::kReadWrite}};
     } else {
       info->permissions = role->second.permissions;
     }
   } else if (query.kind == Kind::kPasswordHash) {
-    if (!is_enabled()) return CommandError::kAuthNotEnabled;
-    if (user == nullptr) return CommandError::kAuthFailed;
+    if (!is_enabled()) return Reason::kAuthNotEnabled;
+    if (user == nullptr) return Reason::kAuthFailed;
     if (!user->no_password) info->password_hash = user->password_hash;
   }
   return std::nullopt;
@@ -328,21 +328,21 @@ std::optional<CommandError> Auth::Read(const AuthQuery& query, AuthInfo* info) c
 
 // ---- Tokens
 
-std::optional<CommandError> Auth::Execute(const LogIn& log_in, Index index, ClusterTime now) {
-  if (!is_enabled()) return CommandError::kAuthNotEnabled;
+std::optional<Reason> Auth::Execute(const LogIn& log_in, Index index, ClusterTime now) {
+  if (!is_enabled()) return Reason::kAuthNotEnabled;
   const UserRow* const user = FindUser(log_in.user);
   if (user == nullptr ||
       (!log_in.password_hash.empty() && user->password_hash != log_in.password_hash)) {
-    return CommandError::kAuthFailed;
+    return Reason::kAuthFailed;
   }
   if (tokens_.size() >= kTokensMax) RemoveToken(expiries_.begin()->second);
   AddToken({index, log_in.user, log_in.token_digest, log_in.time_to_live, now});
   return std::nullopt;
 }
 
-std::optional<CommandError> Auth::Renew(const Credentials& token, ClusterTime now) {
+std::optional<Reason> Auth::Renew(const Credentials& token, ClusterTime now) {
   const auto found = tokens_.find({token.number});
-  if (token.proof != Proof::kToken || found == tokens_.end()) return CommandError::kInvalidToken;
+  if (token.proof != Proof::kToken || found == tokens_.end()) return Reason::kInvalidToken;
   TokenRow renewed = found->second;
   expiries_.erase(ExpiryOf(renewed));
   renewed.renewed = now;
@@ -379,10 +379,10 @@ std::optional<ClusterTime> Auth::NextExpiry() const {
 
 // ---- Alarms
 
-std::optional<CommandError> Auth::Execute(const SetAlarm& set, Index index) {
+std::optional<Reason> Auth::Execute(const SetAlarm& set, Index index) {
   const auto found = alarms_.find(set.alarm);
   if (set.is_active && found == alarms_.end()) {
-    if (alarms_.size() >= kAlarmsMax) return CommandError::kNoSpaceAlarm;
+    if (alarms_.size() >= kAlarmsMax) return Reason::kNoSpaceAlarm;
     alarms_.emplace(set.alarm, index);
     rows_.Put(ToRow(AlarmRow{index, set.alarm}));
   } else if (!set.is_active && found != alarms_.end()) {

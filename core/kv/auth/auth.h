@@ -32,7 +32,7 @@ struct Principal {
   bool is_root = false;
   bool has_old_revision = false;  // the JWT is outdated, and grants access to no key
   // kInvalidToken or kOldAuthRevision if the credentials are rejected.
-  std::optional<CommandError> error = {};
+  std::optional<Reason> error = {};
 };
 
 // A union of ranges of keys.
@@ -74,14 +74,14 @@ class Auth {
                std::string_view end) const;
 
   // These four functions have no effect if they return an error. `index` and `now` are those of the log entry.
-  std::optional<CommandError> Execute(const AuthChange& change, Index index);
-  std::optional<CommandError> Execute(const LogIn& log_in, Index index, ClusterTime now);
-  std::optional<CommandError> Renew(const Credentials& token, ClusterTime now);
-  std::optional<CommandError> Execute(const SetAlarm& set, Index index);
+  std::optional<Reason> Execute(const AuthChange& change, Index index);
+  std::optional<Reason> Execute(const LogIn& log_in, Index index, ClusterTime now);
+  std::optional<Reason> Renew(const Credentials& token, ClusterTime now);
+  std::optional<Reason> Execute(const SetAlarm& set, Index index);
   // Keeps the alarms, and the tokens of users whose password stays. Has no effect if it returns an error.
   // REQUIRES: the numbers of the users and roles are new, and at most `last_number`.
-  std::optional<CommandError> ReplaceUsersAndRoles(const AuthRows& rows, Index last_number);
-  std::optional<CommandError> Read(const AuthQuery& query, AuthInfo* info) const;
+  std::optional<Reason> ReplaceUsersAndRoles(const AuthRows& rows, Index last_number);
+  std::optional<Reason> Read(const AuthQuery& query, AuthInfo* info) const;
 
   void ExpireTokens(ClusterTime now);
   std::optional<ClusterTime> NextExpiry() const;
@@ -101,10 +101,10 @@ class Auth {
     KeySet writable;
   };
 
-  std::optional<CommandError> Enable();
+  std::optional<Reason> Enable();
   void Disable();
-  std::optional<CommandError> ChangeUser(const AuthChange& change);
-  std::optional<CommandError> ChangeRole(const AuthChange& change);
+  std::optional<Reason> ChangeUser(const AuthChange& change);
+  std::optional<Reason> ChangeRole(const AuthChange& change);
   // Increments the auth revision, and invalidates the permission cache.
   void BumpRevision();
 

@@ -17,21 +17,20 @@ constexpr Permission::Type kWrite = Permission::Type::kWrite;
 
 Denial Authorizer::RequireUser() const {
   if (sender_.error.has_value()) return sender_.error;
-  return sender_.is_root || !sender_.name.empty() ? Denial() : CommandError::kNoCredentials;
+  return sender_.is_root || !sender_.name.empty() ? Denial() : Reason::kNoCredentials;
 }
 
 Denial Authorizer::RequireRoot() const {
   if (const Denial denial = RequireUser(); denial || sender_.is_root) return denial;
-  return auth_.FindUser(sender_.name) == nullptr ? CommandError::kUserNotFound
-                                                 : CommandError::kPermissionDenied;
+  return auth_.FindUser(sender_.name) == nullptr ? Reason::kUserNotFound
+                                                 : Reason::kPermissionDenied;
 }
 
 Denial Authorizer::Check(Permission::Type type, std::string_view key, std::string_view end) const {
   if (const Denial denial = RequireUser()) return denial;
-  if (sender_.has_old_revision) return CommandError::kOldAuthRevision;
-  return sender_.is_root || auth_.Permits(sender_.name, type, key, end)
-             ? Denial()
-             : CommandError::kPermissionDenied;
+  if (sender_.has_old_revision) return Reason::kOldAuthRevision;
+  return sender_.is_root || auth_.Permits(sender_.name, type, key, end) ? Denial()
+                                                                        : Reason::kPermissionDenied;
 }
 
 Denial Authorizer::Check(Permission::Type type, LeaseId lease) const {
@@ -100,7 +99,7 @@ Denial Authorizer::Check(const CommandView& command) const {
 Denial Authorizer::Check(const AuthQuery& query) const {
   using Kind = AuthQuery::Kind;
   if (query.kind == Kind::kStatus) {
-    return sender_.error == CommandError::kInvalidToken ? sender_.error : Denial();
+    return sender_.error == Reason::kInvalidToken ? sender_.error : Denial();
   }
   if (query.kind == Kind::kPasswordHash) return RequireMember();
   const UserRow* const user = auth_.FindUser(sender_.name);

@@ -17,7 +17,7 @@ namespace lockstep::kv {
 // Checks the requests of one sender. Each function returns the reason for a denial, or nullopt if access is granted.
 class Authorizer {
  public:
-  using Denial = std::optional<CommandError>;
+  using Denial = std::optional<Reason>;
 
   // REQUIRES: the arguments outlive this, and do not change.
   Authorizer(const Auth& auth, const Leases& leases, const Credentials& credentials)
@@ -37,7 +37,7 @@ class Authorizer {
 
  private:
   Denial RequireUser() const;
-  Denial RequireMember() const { return is_member_ ? Denial() : CommandError::kPermissionDenied; }
+  Denial RequireMember() const { return is_member_ ? Denial() : Reason::kPermissionDenied; }
   Denial Check(Permission::Type type, std::string_view key, std::string_view end) const;
   Denial Check(const TransactionView& transaction) const;
   Denial Check(const OperationView& operation, const TransactionView& whole) const;

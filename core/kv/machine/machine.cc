@@ -229,12 +229,12 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
     if (kind == raft::EntryKind::kMembership) ApplyMembership(applied_index_, payload);
   } else if (command == nullptr || VersionOf(*command) > rules() ||
              (credentials.proof != Credentials::Proof::kNone && rules() < raft::kRulesWithAuth)) {
-    result = CommandError::kUndecodable;
+    result = Reason::kUndecodable;
   } else {
     const Authorizer authorizer = Authorize(credentials);
     const std::string user(authorizer.sender().name);  // the command may delete its token
     const Revision before = store_.revision();
-    if (const std::optional<CommandError> error = Refuses(*command, credentials, authorizer)) {
+    if (const std::optional<Reason> error = Refuses(*command, credentials, authorizer)) {
       result = *error;
     } else {
       result = co_await Execute(*command, credentials, user, is_awaited, work);
@@ -244,7 +244,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
       const bool expires = std::holds_alternative<ExpireLeases>(*command);
       co_await AuditKeys(store_, before, applied_index_, expires ? std::string_view() : user,
                          expires, work, audit);
-      if (!std::holds_alternative<CommandError>(*result))
+      if (!std::holds_alternative<Reason>(*result))
         AuditCommand(*command, store_.revision(), applied_index_, user, audit);
     }
   }
@@ -262,30 +262,27 @@ void Machine::ApplyMembership(Index index, const Bytes& payload) {
   membership_digest_ = DigestOf(membership_);
 }
 
-std::optional<CommandError> Machine::Refuses(const CommandView& command,
-                                             const Credentials& credentials,
-                                             const Authorizer& authorizer) const {
+std::optional<Reason> Machine::Refuses(const CommandView& command, const Credentials& credentials,
+                                       const Authorizer& authorizer) const {
   // Before a session's saved reply is looked for: that may hold keys too.
-  if (const std::optional<CommandError> denial = authorizer.Check(command)) return denial;
+  if (const std::optional<Reason> denial = authorizer.Check(command)) return denial;
   const auto* transact = std::get_if<TransactView>(&command);
   if (const Principal& sender = authorizer.sender(); !sender.is_root) {
     const auto* close = std::get_if<CloseSession>(&command);
     if (close != nullptr && sessions_.IsOfOtherUser(close->session, sender.name))
-      return CommandError::kPermissionDenied;
+      return Reason::kPermissionDenied;
     if (transact != nullptr && sessions_.IsOfOtherUser(transact->session, sender.name))
-      return CommandError::kUnknownSession;
+      return Reason::kUnknownSession;
   }
-  if (!standby_.is_active() && NeedsActiveCluster(command, credentials))
-    return CommandError::kNotActive;
+  if (!standby_.is_active() && NeedsActiveCluster(command, credentials)) return Reason::kNotActive;
   if (auth_.HasAlarm(Alarm::Type::kCorrupt) &&
       ((transact != nullptr && CanWrite(*transact)) || std::holds_alternative<Compact>(command) ||
        std::holds_alternative<GrantLease>(command) ||
        std::holds_alternative<RevokeLease>(command) ||
        std::holds_alternative<ExpireLeases>(command))) {
-    return CommandError::kCorruptAlarm;
+    return Reason::kCorruptAlarm;
   }
-  if (auth_.HasAlarm(Alarm::Type::kNoSpace) && AddsData(command))
-    return CommandError::kNoSpaceAlarm;
+  if (auth_.HasAlarm(Alarm::Type::kNoSpace) && AddsData(command)) return Reason::kNoSpaceAlarm;
   return std::nullopt;
 }
 
@@ -401,7 +398,7 @@ Task<CommandResult> Machine::Execute(const StandbyCommand& command, Work& work) 
 }
 
 CommandResult Machine::Administer(const CommandView& command, const Credentials& credentials) {
-  std::optional<CommandError> error;
+  std::optional<Reason> error;
   CommandResult done = AuthChanged{store_.revision()};
   if (const auto* change = std::get_if<AuthChange>(&command)) {
     error = auth_.Execute(*change, RowNumber());
@@ -422,7 +419,7 @@ CommandResult Machine::Administer(const CommandView& command, const Credentials&
 
 CommandResult Machine::Execute(const OpenSession& command, std::string_view user) {
   const SessionId id = {RowNumber().value};
-  if (!sessions_.Open(id, command, time_, user)) return CommandError::kTooManySessions;
+  if (!sessions_.Open(id, command, time_, user)) return Reason::kTooManySessions;
   return SessionOpened{id};
 }
 
@@ -450,13 +447,13 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
   work.SetResultBytesMax(
       std::max(result_bytes_max_, remembered ? sessions_.kept_reply_bytes_max() : 0));
   TransactionResult result;
-  const std::optional<CommandError> error =
+  const std::optional<Reason> error =
       co_await store_.Execute(command.transaction, mode, work, &result);
   if (error.has_value()) co_return *error;
   if (remembered) {
     sessions_.Save(command.session, command.sequence, result, work.is_result_complete());
   }
-  if (!work.is_result_complete()) co_return CommandError::kReplyForgotten;
+  if (!work.is_result_complete()) co_return Reason::kReplyForgotten;
   co_return std::move(result);
 }
 

@@ -96,10 +96,8 @@ class Machine {
 
   // The key as it stands; nullopt if absent.
   std::optional<KeyValue> Find(std::string_view key) const { return store_.Find(key); }
-  std::variant<RangeResult, CommandError> Read(const Range& range) const {
-    return store_.Read(range);
-  }
-  std::variant<TransactionResult, CommandError> Read(const Transaction& transaction) const {
+  std::variant<RangeResult, Reason> Read(const Range& range) const { return store_.Read(range); }
+  std::variant<TransactionResult, Reason> Read(const Transaction& transaction) const {
     return store_.Read(transaction);
   }
   const Store& store() const { return store_; }
@@ -156,8 +154,8 @@ class Machine {
 
  private:
   // Why the command must not be executed.
-  std::optional<CommandError> Refuses(const CommandView& command, const Credentials& credentials,
-                                      const Authorizer& authorizer) const;
+  std::optional<Reason> Refuses(const CommandView& command, const Credentials& credentials,
+                                const Authorizer& authorizer) const;
   bool NeedsActiveCluster(const CommandView& command, const Credentials& credentials) const;
   // The number of the session, lease, user or role that the entry in progress creates.
   Index RowNumber() const { return standby_.NumberAt(applied_index_); }

@@ -177,7 +177,7 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
                                              std::uint64_t acknowledged, bool remembered,
                                              ClusterTime now) {
   const auto found = sessions_.find(id);
-  if (found == sessions_.end()) return CommandError::kUnknownSession;
+  if (found == sessions_.end()) return Reason::kUnknownSession;
   Session& session = found->second;
   digest_ -= OwnDigest(id, session);
   session.last_used = now;
@@ -185,10 +185,10 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
   digest_ += OwnDigest(id, session);
   MarkChanged(id, session);
 
-  if (sequence <= session.acknowledged) return CommandError::kAcknowledged;
+  if (sequence <= session.acknowledged) return Reason::kAcknowledged;
   const auto saved = session.replies.find(sequence);
   if (saved != session.replies.end()) return saved->second.result;
-  if (session.forgotten.count(sequence) != 0) return CommandError::kReplyForgotten;
+  if (session.forgotten.count(sequence) != 0) return Reason::kReplyForgotten;
   if (!remembered) return std::nullopt;
   // Without the first of those that it waits for, a client can acknowledge none of the others,
   // whose replies would keep that one out for ever.
@@ -196,7 +196,7 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
   if (!is_first &&
       (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
        session.reply_bytes >= bounds_.unacknowledged_reply_bytes_max)) {
-    return CommandError::kTooManyUnacknowledged;
+    return Reason::kTooManyUnacknowledged;
   }
   return std::nullopt;
 }

@@ -217,33 +217,33 @@ Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const 
   co_return is_empty ? Compare(nullptr, condition, rules) : holds;
 }
 
-std::optional<CommandError> Store::Refuses(const TransactionView& transaction,
-                                           Path::const_iterator& path, Revision now) const {
+std::optional<Reason> Store::Refuses(const TransactionView& transaction, Path::const_iterator& path,
+                                     Revision now) const {
   using Kind = OperationView::Kind;
   for (const OperationView& operation : *path++ ? transaction.then : transaction.otherwise) {
-    std::optional<CommandError> error;
+    std::optional<Reason> error;
     if (operation.kind == Kind::kNested) {
       error = Refuses(transaction.nested[operation.index], path, now);
     } else if (operation.kind == Kind::kRange) {
       error = Refuses(transaction.ranges[operation.index], now);
     } else if (operation.lease != LeaseId() && !leases_.Holds(operation.lease)) {
-      error = CommandError::kLeaseNotFound;
+      error = Reason::kLeaseNotFound;
     } else if ((operation.keeps_value || operation.keeps_lease) &&
                history_.Find(operation.key) == nullptr) {
-      error = CommandError::kKeyNotFound;
+      error = Reason::kKeyNotFound;
     }
     if (error.has_value()) return error;
   }
   return std::nullopt;
 }
 
-std::optional<CommandError> Store::Refuses(const Range& range, Revision now) const {
+std::optional<Reason> Store::Refuses(const Range& range, Revision now) const {
   if (now == Revision()) now = revision_;
-  if (range.revision > now) return CommandError::kFutureRevision;
+  if (range.revision > now) return Reason::kFutureRevision;
   if (range.revision == Revision() || range.revision == now || history_.CanRead(range.revision)) {
     return std::nullopt;
   }
-  return CommandError::kCompacted;
+  return Reason::kCompacted;
 }
 
 bool Store::ReplyAlwaysFits(const TransactionView& transaction) const {
@@ -352,8 +352,8 @@ Task<std::uint64_t> Store::SelectedSizeOf(const Range& range, ReplySize& before,
 
 // ---- Executing
 
-Task<std::optional<CommandError>> Store::Execute(const TransactionView& transaction, Mode mode,
-                                                 Work& work, TransactionResult* result) {
+Task<std::optional<Reason>> Store::Execute(const TransactionView& transaction, Mode mode,
+                                           Work& work, TransactionResult* result) {
   const Revision before = work.revision() == Revision() ? revision_ : work.revision();
   Path path;
   if (transaction.conditions.empty() && transaction.nested.empty()) {
@@ -367,7 +367,7 @@ Task<std::optional<CommandError>> Store::Execute(const TransactionView& transact
   }
   if (mode.may_refuse && !ReplyAlwaysFits(transaction)) {
     const bool fits = co_await ReplyFits(transaction, path, work);
-    if (!fits) co_return CommandError::kReplyTooLarge;
+    if (!fits) co_return Reason::kReplyTooLarge;
   }
   Execution execution{work, path.begin(), BeginChanges(), before};
   co_await ExecuteBranch(transaction, execution, result, mode.wants_results);
@@ -522,10 +522,10 @@ CommandResult Store::Execute(const Compact& command) {
     if (command.revision <= history_.compacted()) return Compacted{revision_};
     revision_ = std::max(revision_, command.revision);
   }
-  if (command.revision > revision_) return CommandError::kFutureRevision;
+  if (command.revision > revision_) return Reason::kFutureRevision;
   const bool is_first = command.revision == Revision() && history_.compacted() == Revision();
   if (!is_first) {
-    if (command.revision <= history_.compacted()) return CommandError::kCompacted;
+    if (command.revision <= history_.compacted()) return Reason::kCompacted;
     if (history_.keeps_history()) {
       history_.Compact(command.revision);
     } else {
@@ -539,19 +539,19 @@ CommandResult Store::Execute(const Compact& command) {
 
 CommandResult Store::Execute(const GrantLease& command, Index number, ClusterTime now) {
   const std::optional<LeaseId> lease = leases_.Grant(number, command, now);
-  if (!lease.has_value()) return CommandError::kLeaseExists;
+  if (!lease.has_value()) return Reason::kLeaseExists;
   ++counts_.granted_leases;
   return LeaseGranted{*lease, command.time_to_live, revision_};
 }
 
 Task<CommandResult> Store::Execute(const RevokeLease& command, Work& work) {
-  if (!leases_.Holds(command.lease)) co_return CommandError::kLeaseNotFound;
+  if (!leases_.Holds(command.lease)) co_return Reason::kLeaseNotFound;
   co_await End(command.lease, work);
   co_return LeaseRevoked{revision_};
 }
 
 CommandResult Store::Execute(const RenewLease& command, ClusterTime now) {
-  if (!leases_.Renew(command.lease, now)) return CommandError::kLeaseNotFound;
+  if (!leases_.Renew(command.lease, now)) return Reason::kLeaseNotFound;
   return LeaseRenewed{leases_.Find(command.lease)->time_to_live, revision_};
 }
 
@@ -617,8 +617,8 @@ void Store::Find(std::string_view key, Work& work, std::optional<KeyValue>* foun
   }
 }
 
-std::variant<RangeResult, CommandError> Store::Read(const Range& range) const {
-  if (const std::optional<CommandError> error = Refuses(range)) return *error;
+std::variant<RangeResult, Reason> Store::Read(const Range& range) const {
+  if (const std::optional<Reason> error = Refuses(range)) return *error;
   Work work(history_);
   RangeResult result;
   Select(history_, range, work, &result).Take();
@@ -626,17 +626,17 @@ std::variant<RangeResult, CommandError> Store::Read(const Range& range) const {
   return result;
 }
 
-std::variant<TransactionResult, CommandError> Store::Read(const Transaction& transaction) const {
+std::variant<TransactionResult, Reason> Store::Read(const Transaction& transaction) const {
   Work work(history_);
   TransactionResult result;
-  if (const std::optional<CommandError> error = Read(transaction, work, &result).Take()) {
+  if (const std::optional<Reason> error = Read(transaction, work, &result).Take()) {
     return *error;
   }
   return result;
 }
 
-Task<std::optional<CommandError>> Store::Read(const TransactionView& transaction, Work& work,
-                                              TransactionResult* result) const {
+Task<std::optional<Reason>> Store::Read(const TransactionView& transaction, Work& work,
+                                        TransactionResult* result) const {
   CORE_ASSERT(!CanWrite(transaction));
   return const_cast<Store*>(this)->Execute(transaction, {}, work, result);  // which changes nothing
 }

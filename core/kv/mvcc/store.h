@@ -64,15 +64,15 @@ class Store {
   // Whether a condition on one key holds at the revision; nullopt if that takes a value that is not in memory.
   std::optional<bool> HoldsNow(const ConditionView& condition, Revision revision) const;
   // Why the range cannot be read when the store is at revision `now` (0: its own); nullopt if it can.
-  std::optional<CommandError> Refuses(const Range& range, Revision now = {}) const;
+  std::optional<Reason> Refuses(const Range& range, Revision now = {}) const;
 
   struct Mode {
     bool may_refuse = true;     // a refused transaction has no effect at all
     bool wants_results = true;  // of its operations
   };
   // Sets `result`, unless it returns why it refuses.
-  Task<std::optional<CommandError>> Execute(const TransactionView& transaction, Mode mode,
-                                            Work& work, TransactionResult* result);
+  Task<std::optional<Reason>> Execute(const TransactionView& transaction, Mode mode, Work& work,
+                                      TransactionResult* result);
   // Changes nothing, but reserves in `work` what the result of Execute() would take at its revision.
   Task<> ReserveResult(const TransactionView& transaction, Work& work) const;
   // REQUIRES: it would not be refused.
@@ -109,11 +109,11 @@ class Store {
 
   // Nullopt if absent.
   std::optional<KeyValue> Find(std::string_view key) const;
-  std::variant<RangeResult, CommandError> Read(const Range& range) const;
+  std::variant<RangeResult, Reason> Read(const Range& range) const;
   // REQUIRES: CanWrite(transaction) is false.
-  std::variant<TransactionResult, CommandError> Read(const Transaction& transaction) const;
-  Task<std::optional<CommandError>> Read(const TransactionView& transaction, Work& work,
-                                         TransactionResult* result) const;
+  std::variant<TransactionResult, Reason> Read(const Transaction& transaction) const;
+  Task<std::optional<Reason>> Read(const TransactionView& transaction, Work& work,
+                                   TransactionResult* result) const;
   // `found` has its value after Work::Load().
   void Find(std::string_view key, Work& work, std::optional<KeyValue>* found) const;
 
@@ -174,8 +174,8 @@ class Store {
   Task<> AddPath(const TransactionView& transaction, Path& path, Work& work) const;
   Task<bool> Holds(const ConditionView& condition, Work& work) const;
   Task<bool> HoldsForAll(const ConditionView& condition, Work& work) const;
-  std::optional<CommandError> Refuses(const TransactionView& transaction,
-                                      Path::const_iterator& path, Revision now) const;
+  std::optional<Reason> Refuses(const TransactionView& transaction, Path::const_iterator& path,
+                                Revision now) const;
   // Whether its reply would have no more than reply_bytes_max() if it were executed.
   Task<bool> ReplyFits(const TransactionView& transaction, const Path& path, Work& work) const;
   bool ReplyAlwaysFits(const TransactionView& transaction) const;

@@ -67,10 +67,10 @@ Task<CommandResult> Standby::Execute(const StandbyCommand& command, const Contex
   const Store& store = context.store;
   if (command.term != context.term ||
       (command.revision != Revision() && command.revision != store.revision())) {
-    co_return CommandError::kStandbyOutdated;
+    co_return Reason::kStandbyOutdated;
   }
   const StandbyRow before = row_;
-  std::optional<CommandError> error;
+  std::optional<Reason> error;
   if (command.action == StandbyCommand::Action::kSetState) {
     error = co_await SetState(command, context);
   } else if (command.action != StandbyCommand::Action::kBarrier) {
@@ -84,9 +84,9 @@ Task<CommandResult> Standby::Execute(const StandbyCommand& command, const Contex
 Standby::Outcome Standby::SetState(const StandbyCommand& command, const Context& context) {
   const std::optional<StandbyRow> next = DecodeStandbyRow(command.data);
   const Revision compact_to = {command.number};
-  if (!next) co_return CommandError::kUndecodable;
-  if (next->state.version != state().version + 1) co_return CommandError::kStandbyOutdated;
-  if (compact_to > kAdvanceRevisionMax) co_return CommandError::kFutureRevision;
+  if (!next) co_return Reason::kUndecodable;
+  if (next->state.version != state().version + 1) co_return Reason::kStandbyOutdated;
+  if (compact_to > kAdvanceRevisionMax) co_return Reason::kFutureRevision;
   // The holders could not renew their leases here, and count on the keep-alives that another cluster has confirmed.
   if (!is_active() && next->state.mode == ClusterMode::kActive) {
     co_await context.store.RenewAllLeases(context.time, context.work);
@@ -105,7 +105,7 @@ Standby::Outcome Standby::SetState(const StandbyCommand& command, const Context&
 }
 
 Standby::Outcome Standby::Replicate(const StandbyCommand& command, const Context& context) {
-  const std::optional<CommandError> outdated = CommandError::kStandbyOutdated;
+  const std::optional<Reason> outdated = Reason::kStandbyOutdated;
   if (!is_seeding() && state().mode != ClusterMode::kFollowing) return outdated;
   if (command.action == StandbyCommand::Action::kEraseKeys) return EraseKeys(command.data, context);
   if (command.action == StandbyCommand::Action::kSetLeases) return SetLeases(command.data, context);
@@ -114,7 +114,7 @@ Standby::Outcome Standby::Replicate(const StandbyCommand& command, const Context
   if (command.number != staged_) return outdated;
   if (command.action == StandbyCommand::Action::kApply) return Apply(command.data, context);
   Stage(command.data);
-  return std::optional<CommandError>();
+  return std::optional<Reason>();
 }
 
 Standby::Outcome Standby::Apply(std::string_view data, const Context& context) {
@@ -124,14 +124,14 @@ Standby::Outcome Standby::Apply(std::string_view data, const Context& context) {
     pieces.emplace_back(rows_.At(StagedRowId(number)).content);
   }
   pieces.push_back(data);
-  std::optional<CommandError> error;
+  std::optional<Reason> error;
   ChangeReader changes(&pieces);
   ChangeReader before_change = changes;
   while (const std::optional<KeyRowView> change = changes.Next()) {
     if (change->id.revision != store.revision() || !before_change.has_begun()) {
       const bool continues = co_await ContinuesHistory(before_change, context);
       if (!continues) {
-        error = CommandError::kStandbyMismatch;
+        error = Reason::kStandbyMismatch;
         break;
       }
     }
@@ -150,7 +150,7 @@ Standby::Outcome Standby::Apply(std::string_view data, const Context& context) {
     before_change = changes;
   }
   DiscardStaged();
-  co_return changes.has_failed() ? CommandError::kStandbyMismatch : error;
+  co_return changes.has_failed() ? Reason::kStandbyMismatch : error;
 }
 
 Task<bool> Standby::ContinuesHistory(ChangeReader changes, const Context& context) const {
@@ -181,9 +181,9 @@ Task<bool> Standby::ContinuesHistory(ChangeReader changes, const Context& contex
 
 Standby::Outcome Standby::EraseKeys(std::string_view data, const Context& context) {
   const std::optional<std::vector<std::string_view>> keys = DecodeKeys(data);
-  if (!keys) co_return CommandError::kUndecodable;
+  if (!keys) co_return Reason::kUndecodable;
   if (!is_seeding() || context.store.history().compacted() != context.store.revision()) {
-    co_return CommandError::kStandbyOutdated;
+    co_return Reason::kStandbyOutdated;
   }
   for (const std::string_view key : *keys) {
     co_await context.work.Pause();
@@ -194,7 +194,7 @@ Standby::Outcome Standby::EraseKeys(std::string_view data, const Context& contex
 
 Standby::Outcome Standby::SetLeases(std::string_view data, const Context& context) {
   const std::optional<std::vector<GrantLease>> leases = DecodeLeases(data);
-  if (!leases) co_return CommandError::kUndecodable;
+  if (!leases) co_return Reason::kUndecodable;
   Store& store = context.store;
   for (const GrantLease& lease : *leases) {
     co_await context.work.Pause();
@@ -210,9 +210,9 @@ Standby::Outcome Standby::SetLeases(std::string_view data, const Context& contex
   co_return std::nullopt;
 }
 
-std::optional<CommandError> Standby::SetAuth(std::string_view data, const Context& context) {
+std::optional<Reason> Standby::SetAuth(std::string_view data, const Context& context) {
   std::optional<AuthRows> rows = DecodeUsersAndRoles(data);
-  if (!rows) return CommandError::kUndecodable;
+  if (!rows) return Reason::kUndecodable;
   for (UserRow& user : rows->users) user.number = TakeNumber(context.index);
   for (RoleRow& role : rows->roles) role.number = TakeNumber(context.index);
   context.work.Spend(rows->users.size() + rows->roles.size());

@@ -51,7 +51,7 @@ class Standby {
   void TakeDelta(Delta& delta) { rows_.TakeDelta(delta); }
 
  private:
-  using Outcome = Task<std::optional<CommandError>>;
+  using Outcome = Task<std::optional<Reason>>;
 
   Outcome SetState(const StandbyCommand& command, const Context& context);
   // Dispatches the actions that need a standby.
@@ -61,7 +61,7 @@ class Standby {
   Task<bool> ContinuesHistory(ChangeReader changes, const Context& context) const;
   Outcome EraseKeys(std::string_view data, const Context& context);
   Outcome SetLeases(std::string_view data, const Context& context);
-  std::optional<CommandError> SetAuth(std::string_view data, const Context& context);
+  std::optional<Reason> SetAuth(std::string_view data, const Context& context);
 
   void Stage(std::string fragment);
   void DiscardStaged();

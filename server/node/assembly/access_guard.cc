@@ -35,7 +35,7 @@ rpc::Status KeysWithheld(Api api) {
                              : ToStatus(absl::UnavailableError(kKeysWithheld));
 }
 
-absl::Status DiskStalled() { return etcd::Error(Reason::kMemberUnavailable, kDiskStalled); }
+absl::Status DiskStalled() { return etcd::Error(Reason::kDiskStalled, kDiskStalled); }
 
 // Go's client logs in whenever it reopens a stream, so a login must outlast an election as the stream does.
 void OutlastElections(const ServiceContext& node, rpc::Method& login) {

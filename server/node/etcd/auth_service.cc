@@ -110,7 +110,7 @@ absl::StatusOr<pb::AuthenticateResponse> TryToAuthenticate(UnaryCall& call,
       call, Read{.keys = {}, .auth = kv::AuthQuery{QueryKind::kPasswordHash, request.name()}},
       kv::Credentials::Member());
   if (std::optional<absl::Status> error = ErrorOf(read)) {
-    if (HasError(read, kv::CommandError::kAuthFailed)) {
+    if (HasError(read, Reason::kAuthFailed)) {
       // An unknown user takes as long as a wrong password.
       node.crypto->PasswordMatches(request.password(), "");
     }
@@ -122,7 +122,7 @@ absl::StatusOr<pb::AuthenticateResponse> TryToAuthenticate(UnaryCall& call,
   }
   if (!node.crypto->PasswordMatches(request.password(), *user.password_hash) ||
       user.password_hash->empty()) {
-    return Error(kv::CommandError::kAuthFailed);
+    return Error(Reason::kAuthFailed);
   }
   pb::AuthenticateResponse response;
   if (node.crypto->uses_jwt()) {
@@ -137,7 +137,7 @@ absl::StatusOr<pb::AuthenticateResponse> TryToAuthenticate(UnaryCall& call,
                                   .time_to_live = TokenLifetime(*node.settings)},
                                  StepDeadline(call));
   if (const auto* const refusal = std::get_if<ReplyResult>(&issued)) {
-    return HasError(*refusal, kv::CommandError::kAuthFailed)
+    return HasError(*refusal, Reason::kAuthFailed)
                ? absl::AbortedError("the user has changed")
                : ErrorOf(*refusal).value_or(absl::InternalError("no token was issued"));
   }
@@ -159,8 +159,8 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(UnaryCall& call,
   }
   RequestTrace& trace = call.trace.value();
   trace.user = request.name().substr(0, kLabelBytesMax);
-  trace.is_failed_login = response.status() == Error(kv::CommandError::kAuthFailed) ||
-                          response.status().message() == kNoPassword;
+  trace.is_failed_login =
+      response.status() == Error(Reason::kAuthFailed) || response.status().message() == kNoPassword;
   return response;
 }
 
@@ -269,7 +269,7 @@ absl::Status RoleGrantPermission(CallPtr& call, const pb::AuthRoleGrantPermissio
   }
   const authpb::Permission& permission = request.perm();
   if (!authpb::Permission::Type_IsValid(permission.permtype())) {
-    return Error(kv::CommandError::kInvalidAuthChange);
+    return Error(Reason::kInvalidAuthChange);
   }
   return SubmitChange<pb::AuthRoleGrantPermissionResponse>(
       call, {.action = Action::kGrantPermission,

@@ -128,7 +128,7 @@ Task<std::optional<Revision>> CreateKey(MultiStepCall& call, Waiter& waiter) {
                              credentials = call.RefreshCredentials()](const ReplyResult& reply) {
     if (ErrorOf(reply)) {
       const auto* const refusal = std::get_if<Refusal>(&reply);
-      if (refusal != nullptr && refusal->kind == RefusalKind::kUnknown) {
+      if (refusal != nullptr && refusal->reason == Reason::kTimedOut) {
         LeaveUnlessFirst(calls, credentials, name, key);
       }
     } else if (ResultOf<kv::TransactionResult>(reply).succeeded) {

@@ -16,7 +16,6 @@ namespace lockstep::server::etcd {
 inline absl::Status Error(Reason reason, std::string_view detail = {}) {
   return net::EtcdError(reason, detail);
 }
-inline absl::Status Error(kv::CommandError error) { return Error(net::ReasonOf(error)); }
 inline absl::Status Invalid(std::string_view text) { return Error(Reason::kInvalid, text); }
 
 // Returns an error that only etcd's API has. Its message is "etcdserver: " followed by `text`.

@@ -118,7 +118,7 @@ absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int oper
     case pb::RequestOp::REQUEST_NOT_SET:
       break;
   }
-  return Error(kv::CommandError::kKeyNotFound);
+  return Error(Reason::kKeyNotFound);
 }
 
 absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int operations_max) {

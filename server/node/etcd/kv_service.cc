@@ -64,7 +64,7 @@ absl::Status ServeRange(CallPtr& call, const pb::RangeRequest& request, MultiSte
   Responder respond_or_scan = [respond, read, calls,
                                credentials = call->credentials](UnaryCall& done) {
     const auto* const refusal = std::get_if<Refusal>(&*done.reply);
-    if (refusal == nullptr || !refusal->is_response_too_large) {
+    if (refusal == nullptr || refusal->reason != Reason::kResponseTooLarge) {
       return respond(done);
     }
     done.credentials = credentials;
@@ -140,7 +140,7 @@ absl::Status ServeTxn(CallPtr& call, pb::TxnRequest&& request) {
 
 absl::Status ServeCompact(CallPtr& call, const pb::CompactionRequest& request) {
   if (request.revision() < 0) {
-    return Error(kv::CommandError::kCompacted);
+    return Error(Reason::kCompacted);
   }
   return Submit(call, kv::Compact{{static_cast<std::uint64_t>(request.revision())}},
                 RespondWith<pb::CompactionResponse>());

@@ -181,7 +181,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     // Retry if the entry was lost in a leader change, or a snapshot hid its outcome.
     if (const auto* refusal = std::get_if<Refusal>(&*renewal->reply);
         refusal != nullptr &&
-        (refusal->kind == RefusalKind::kDropped || refusal->kind == RefusalKind::kUnknown) &&
+        (refusal->reason == Reason::kDropped || refusal->reason == Reason::kTimedOut) &&
         !has_ended_ && service_.node_.Now() < renewal->deadline) {
       Renew(renewal, service_.node_.Now());
       return;
@@ -214,7 +214,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   void SendResponse(const Renewal& renewal) {
     const std::optional<absl::Status> error = ErrorOf(*renewal.reply);
-    if (error && !HasError(*renewal.reply, kv::CommandError::kLeaseNotFound)) {
+    if (error && !HasError(*renewal.reply, Reason::kLeaseNotFound)) {
       End(*error);
       return;
     }

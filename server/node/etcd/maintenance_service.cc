@@ -150,13 +150,13 @@ absl::Status BadTransferee() {
 
 std::optional<absl::Status> MoveLeaderError(const ReplyResult& reply) {
   const auto* const refusal = std::get_if<Refusal>(&reply);
-  if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader) {
+  if (refusal != nullptr && IsForAnotherMember(refusal->reason)) {
     return NotLeader();
   }
-  if (refusal != nullptr && refusal->kind == RefusalKind::kInvalid) {
+  if (refusal != nullptr && refusal->reason == Reason::kInvalid) {
     return BadTransferee();
   }
-  if (refusal != nullptr && refusal->kind == RefusalKind::kNotReady) {
+  if (refusal != nullptr && refusal->reason == Reason::kNotReady) {
     return Error(Reason::kTimedOut);  // it may work later
   }
   return ErrorOf(reply);

@@ -387,18 +387,19 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
   if (refusal == nullptr) {
     return *ErrorOf(reply);
   }
-  switch (refusal->kind) {
-    case RefusalKind::kNotLeader:
-      *last_error = Error(Reason::kNoLeader);
-      return std::nullopt;
-    case RefusalKind::kNotReady:
+  if (IsForAnotherMember(refusal->reason)) {
+    *last_error = Error(Reason::kNoLeader);
+    return std::nullopt;
+  }
+  switch (refusal->reason) {
+    case Reason::kNotReady:
       if (change.promotes &&
           members.Find((*plan)->standings.front().id)->incarnation == Incarnation()) {
         return NotInSync();  // it has never run
       }
       *last_error = change.promotes ? NotInSync() : Unhealthy();
       return std::nullopt;
-    case RefusalKind::kInvalid:
+    case Reason::kInvalid:
       if (!RemovesLastVoter(**plan, members)) {
         return Error(StatusCode::kFailedPrecondition, refusal->text);  // etcd has no such error
       }
@@ -451,8 +452,7 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
     *last_error = Error(Reason::kNoLeader);
     return std::nullopt;  // the leader is gone, or is another member: nothing was changed
   }
-  if (error == Error(kv::CommandError::kNoCredentials) ||
-      error == Error(kv::CommandError::kInvalidToken)) {
+  if (error == Error(Reason::kNoCredentials) || error == Error(Reason::kInvalidToken)) {
     // This concerns the member's credentials: authentication was enabled, or its token was revoked, meanwhile.
     *last_error = Error(Reason::kTimedOut);
     return std::nullopt;

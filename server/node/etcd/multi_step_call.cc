@@ -104,10 +104,10 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
   const std::function<void(ReplyResult&, MemoryHold&)> on_reply =
       [calls = &calls_, id = id_, orphaned = if_ended == nullptr ? nullptr : *if_ended](
           ReplyResult& reply, MemoryHold& hold) {
-        if (const auto* const unserved = std::get_if<Unserved>(&reply);
-            unserved != nullptr && *unserved == Unserved::kResponseDropped) {
+        if (const auto* const refusal = std::get_if<Refusal>(&reply);
+            refusal != nullptr && refusal->reason == Reason::kResponseDropped) {
           // One executed step is no success of the call.
-          reply = Refusal{.kind = RefusalKind::kUnknown, .leader = {}, .text = {}};
+          reply = Refusal{.reason = Reason::kTimedOut, .leader = {}, .text = {}};
         }
         MultiStepCall* const call = calls->open_.Find(id.value);
         if (call != nullptr && !call->has_ended_) {
@@ -168,8 +168,8 @@ Task<ReadResult> MultiStepCall::SubmitRead(const Read& read) {
       co_return std::get<ReadResult>(std::move(reply));
     }
     const auto* const refusal = std::get_if<Refusal>(&reply);
-    if (refusal == nullptr || refusal->kind != RefusalKind::kNotLeader ||
-        refusal->is_disk_stalled || retries == kRetriesMax) {
+    if (refusal == nullptr || !IsForAnotherMember(refusal->reason) ||
+        refusal->reason == Reason::kDiskStalled || retries == kRetriesMax) {
       co_await Abort(*error);
     }
   }

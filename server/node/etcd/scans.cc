@@ -57,7 +57,8 @@ Task<absl::StatusOr<Revision>> Scan(MultiStepCall& call, const kv::Range& range,
       const auto* const refusal = std::get_if<Refusal>(&reply);
       if (const auto* const read = std::get_if<ReadResult>(&reply)) {
         page.keys.end = read->range.more ? KeyAfter(read->range.found.back().key) : range.keys.end;
-      } else if (refusal != nullptr && refusal->is_response_too_large && segment_keys > 1) {
+      } else if (refusal != nullptr && refusal->reason == Reason::kResponseTooLarge &&
+                 segment_keys > 1) {
         segment_keys /= 2;
       } else {
         co_return ErrorOf(reply).value();
@@ -65,7 +66,8 @@ Task<absl::StatusOr<Revision>> Scan(MultiStepCall& call, const kv::Range& range,
     }
     RequestBody body = LocalRead(page);
     ReplyResult reply = co_await call.TrySubmit(std::move(body));
-    if (std::holds_alternative<Refusal>(reply) && page.limit > 1) {
+    if (const auto* const refusal = std::get_if<Refusal>(&reply);
+        refusal != nullptr && refusal->reason != Reason::kStopping && page.limit > 1) {
       page.limit /= 2;  // the page may have exceeded the response limit
       continue;
     }
@@ -102,7 +104,7 @@ Task<Revision> FindCompacted(MultiStepCall& call, Revision readable) {
     const std::optional<absl::Status> error = ErrorOf(reply);
     if (!error) {
       readable = middle;
-    } else if (HasError(reply, kv::CommandError::kCompacted)) {
+    } else if (HasError(reply, Reason::kCompacted)) {
       gone = middle;
     } else {
       co_await call.Abort(*error);
@@ -342,7 +344,7 @@ Task<absl::Status> ServeLargeRange(MultiStepCall& call, Read read) {
   head.set_count(static_cast<std::int64_t>(counted.range.count));
   const absl::Status status = co_await SendAsOneMessage(call, range, head);
   // A client that named no revision expects no compaction error, but retries on UNAVAILABLE.
-  if (!has_revision && status == Error(kv::CommandError::kCompacted)) {
+  if (!has_revision && status == Error(Reason::kCompacted)) {
     co_return Error(Reason::kReadInterrupted);
   }
   co_return status;

@@ -28,7 +28,7 @@ constexpr std::size_t kPendingCreatesMax = 100'000;
 constexpr std::size_t kCreateBytes = 1024;
 
 // Formats the error as Go prints a gRPC status, because clients compare the text.
-std::string ReasonOf(kv::CommandError denial) {
+std::string ReasonOf(Reason denial) {
   const absl::Status error = Error(denial);
   const char* const code = absl::IsPermissionDenied(error)  ? "PermissionDenied"
                            : absl::IsUnauthenticated(error) ? "Unauthenticated"
@@ -55,8 +55,8 @@ std::string ReasonOf(const WatchRefused& refused) {
 bool IsOfFence(const WatchResponse& response) {
   const auto* const canceled = std::get_if<WatchCanceled>(&response.said);
   const auto* const refused = std::get_if<WatchRefused>(&response.said);
-  return (canceled != nullptr && canceled->denial == kv::CommandError::kNotActive) ||
-         (refused != nullptr && refused->denial == kv::CommandError::kNotActive);
+  return (canceled != nullptr && canceled->denial == Reason::kNotActive) ||
+         (refused != nullptr && refused->denial == Reason::kNotActive);
 }
 
 // Returns null unless the response ends a watch that etcd would serve. Python's etcd3 ignores such a response, but
@@ -238,7 +238,7 @@ class WatchService::Stream final : public rpc::Exchange {
   }
 
   void End(const char* cause) { client_.Finish(ToStatus(rpc::Resumable(cause))); }
-  void EndAtFence() { client_.Finish(ToStatus(Error(kv::CommandError::kNotActive))); }
+  void EndAtFence() { client_.Finish(ToStatus(Error(Reason::kNotActive))); }
 
  private:
   struct PendingCreate {

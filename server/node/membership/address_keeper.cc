@@ -415,8 +415,9 @@ std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
     if (const std::optional<ReplyResult> reply = result.Take(node_.Now() + kTick)) {
       const auto* refusal = std::get_if<Refusal>(&*reply);
       return std::holds_alternative<MembershipChanged>(*reply) ? ""
-             : refusal != nullptr                              ? refusal->text
-                                  : "the node is overloaded or shutting down";
+             : refusal != nullptr && !refusal->text.empty()
+                 ? refusal->text
+                 : "the node is overloaded or shutting down";
     }
   }
   return "the node is shutting down";

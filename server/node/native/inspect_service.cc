@@ -16,8 +16,8 @@ struct UsageCall {
   bool Step(const Replica* replica) {
     const ServiceContext& node = call->node;
     if (replica == nullptr || call->cancellation.is_canceled() || node.Now() >= call->deadline) {
-      call->reply = replica == nullptr ? ReplyResult(Unserved::kStopping)
-                                       : Refusal{.kind = RefusalKind::kOverloaded,
+      call->reply = replica == nullptr ? Refusal{Reason::kStopping}
+                                       : Refusal{.reason = Reason::kOverloaded,
                                                  .leader = {},
                                                  .text = "the scan needs a longer timeout"};
       ReturnCall(call, &UnaryCall::FailIfError);

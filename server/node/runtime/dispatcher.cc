@@ -84,7 +84,7 @@ bool AwaitsListing(const Dispatcher::ClientRequest& request, const Replica& repl
 }
 
 Refusal NoLeaderRefusal() {
-  return {.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"};
+  return {.reason = Reason::kNotLeader, .leader = {}, .text = "there is no leader"};
 }
 
 ReplyCallback SetterOf(const Promise<ReplyResult>& result) {
@@ -142,7 +142,7 @@ ReplyResult Dispatcher::Execute(ClientRequest request) {
   const Promise<ReplyResult> result(environment_);
   request.done = SetterOf(result);
   Submit(std::move(request));
-  return result.Take(Instant::Never()).value_or(Unserved::kOutcomeUnknown);
+  return result.Take(Instant::Never()).value_or(Refusal{Reason::kStoppedInFlight});
 }
 
 ReplyResult Dispatcher::Execute(RequestBody body, kv::Credentials credentials, Instant deadline) {
@@ -152,7 +152,7 @@ ReplyResult Dispatcher::Execute(RequestBody body, kv::Credentials credentials, I
 // A request is paced if flow control holds its sender back. That already bounds the queue, so its limits are higher.
 bool Dispatcher::Admit(ClientRequest& request) {
   if (!admitting_) {
-    request.done(Unserved::kStopping, {});
+    request.done(Refusal{Reason::kStopping}, {});
     return false;
   }
   QueueSize& queued = QueueSizeOf(request);
@@ -161,7 +161,7 @@ bool Dispatcher::Admit(ClientRequest& request) {
       Buggify(BuggifyPoint::kRefuseRequest)) {
     queued.requests.fetch_sub(1);
     refused_.fetch_add(1);
-    request.done(Unserved::kQueueFull, {});
+    request.done(Refusal{Reason::kQueueFull}, {});
     return false;
   }
   request.bytes = PayloadBytes(request.body);
@@ -172,7 +172,7 @@ bool Dispatcher::Admit(ClientRequest& request) {
     RemoveFromQueueSize(request);
     refused_.fetch_add(1);
     request.done(
-        Refusal{.kind = RefusalKind::kOverloaded,
+        Refusal{.reason = Reason::kOverloaded,
                 .leader = {},
                 .text = "too many queued requests: " + std::to_string(before) +
                         " bytes are queued, and the limit is " + std::to_string(bytes_max)},
@@ -202,7 +202,7 @@ void Dispatcher::RemoveFromQueueSize(const ClientRequest& request) {
 
 void Dispatcher::Reject(ClientRequest& request) {
   RemoveFromQueueSize(request);
-  request.done(Unserved::kStopping, {});
+  request.done(Refusal{Reason::kStopping}, {});
 }
 
 void Dispatcher::Reject(Control& control) {
@@ -233,11 +233,10 @@ bool Dispatcher::CanRead(Duration timeout) {
   const Instant deadline = environment_.Now() + timeout;
   const ReplyResult reply = SubmitAsMember(Read{.keys = {"k"}}, deadline)
                                 .Take(deadline)
-                                .value_or(Unserved::kOutcomeUnknown);
+                                .value_or(Refusal{Reason::kStoppedInFlight});
   const auto* refusal = std::get_if<Refusal>(&reply);
-  const auto* unserved = std::get_if<Unserved>(&reply);
-  return refusal != nullptr ? refusal->kind == RefusalKind::kOverloaded
-                            : unserved == nullptr || *unserved == Unserved::kQueueFull;
+  return refusal == nullptr || refusal->reason == Reason::kOverloaded ||
+         refusal->reason == Reason::kQueueFull;
 }
 
 void Dispatcher::SetListed(bool is_listed) {
@@ -285,7 +284,7 @@ std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
   }
   for (const ClientRequest& request : scheduler_->TakeExpired(now)) {
     refused_.fetch_add(1);
-    FailWaiting(request, Unserved::kQueueFull);
+    FailWaiting(request, Refusal{Reason::kQueueFull});
   }
   std::vector<Request> started;
   while (started.size() < max) {
@@ -321,7 +320,7 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
                  now >= each.queued_at + each.stuck_timeout);
        })) {
     if (request.cancellation.is_canceled()) {
-      FailWaiting(request, Unserved::kQueueFull);
+      FailWaiting(request, Refusal{Reason::kQueueFull});
     } else {
       FailWaiting(request, NoLeaderRefusal());
     }
@@ -419,8 +418,7 @@ void Dispatcher::SamplePhases(const Replica& replica, Instant now) {
 }
 
 void Dispatcher::Respond(Reply&& reply, Instant now) {
-  ReplyResult result =
-      std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
+  ReplyResult& result = reply.result;
   const std::size_t bytes = PayloadBytes(result);
   // A counted reply is a large read. It counts against the replica's memory budget, not the scheduler's.
   auto [done, hold, is_of_member] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes, now);
@@ -430,17 +428,17 @@ void Dispatcher::Respond(Reply&& reply, Instant now) {
   }
   // The request was admitted before this member had applied the reason.
   if (withholds_keys_ && bytes > 0 && !is_of_member) {
-    done(Unserved::kOutcomeUnknown, {});
+    done(Refusal{Reason::kStoppedInFlight}, {});
     return;
   }
   if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {
     responses_refused_.fetch_add(1);
     if (!std::holds_alternative<ReadResult>(result)) {
       // A retry with the same session and sequence number gets the saved response.
-      done(Unserved::kResponseDropped, {});
+      done(Refusal{Reason::kResponseDropped}, {});
       return;
     }
-    done(Refusal{.kind = RefusalKind::kOverloaded,
+    done(Refusal{.reason = Reason::kOverloaded,
                  .leader = {},
                  .text = "too many bytes of responses are in flight (answers-bytes-max)"},
          {});
@@ -502,14 +500,14 @@ void Dispatcher::AbandonInFlight() {
     Reject(request);
   }
   for (const ReplyCallback& done : scheduler_->Abandon()) {
-    done(Unserved::kOutcomeUnknown, {});
+    done(Refusal{Reason::kStoppedInFlight}, {});
   }
 }
 // Sets the lowest bit because 0 means no client, whose unread responses the replica would not count.
 std::uint64_t ClientIdOf(const std::string& peer) { return kv::ChecksumOf(peer) | 1U; }
 
-bool HasError(const ReplyResult& reply, kv::CommandError error) {
-  const auto* found = std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply));
+bool HasError(const ReplyResult& reply, Reason error) {
+  const auto* found = std::get_if<Reason>(std::get_if<kv::CommandResult>(&reply));
   return found != nullptr && *found == error;
 }
 

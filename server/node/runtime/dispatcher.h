@@ -40,15 +40,7 @@ using RequestBody = decltype(Request::body);
 // Responses of at least this size are slow to encode. Smaller ones should not wait for them.
 inline constexpr std::uint64_t kLargeResponseBytes = 64 << 10;
 
-// The reason why a request got no reply from the replica.
-enum class Unserved : std::uint8_t {
-  kQueueFull = 1,    // certainly not done: the queue is full, or the deadline passed in it
-  kStopping,         // certainly not done: the node accepts no new requests
-  kOutcomeUnknown,   // the node stopped while the request was in flight
-  kResponseDropped,  // the command was executed, but there is no memory for its response
-};
-using ReplyResult = std::variant<kv::CommandResult, ReadResult, Refusal, MembershipChanged,
-                                 LeadershipTransferred, Unserved>;
+using ReplyResult = decltype(Reply::result);
 // Receives a reply on the core thread, or on the caller's if the request is not admitted. It must leave slow work, such
 // as encoding, to another thread. The reply counts against the response budget until the Hold is destroyed.
 using ReplyCallback = std::function<void(ReplyResult&&, MemoryHold&&)>;
@@ -407,7 +399,7 @@ class Dispatcher {
 std::uint64_t ClientIdOf(const std::string& peer);
 
 // Whether the replica has replied with this error.
-bool HasError(const ReplyResult& reply, kv::CommandError error);
+bool HasError(const ReplyResult& reply, Reason error);
 
 }  // namespace lockstep::server
 

@@ -14,15 +14,8 @@ namespace {
 // The timeout of a call to the native API (lockstep.v1) whose client has set no deadline.
 constexpr Duration kDefaultTimeout = Seconds(60);
 
-Reason ReasonOf(Unserved why) {
-  return why == Unserved::kQueueFull         ? Reason::kQueueFull
-         : why == Unserved::kStopping        ? Reason::kStopping
-         : why == Unserved::kResponseDropped ? Reason::kResponseDropped
-                                             : Reason::kStoppedInFlight;
-}
-
-const kv::CommandError* CommandErrorOf(const ReplyResult& reply) {
-  return std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply));
+const Reason* CommandErrorOf(const ReplyResult& reply) {
+  return std::get_if<Reason>(std::get_if<kv::CommandResult>(&reply));
 }
 
 }  // namespace
@@ -44,26 +37,20 @@ rpc::Status ToStatus(const absl::Status& error) {
 }
 
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
-  if (const auto* unserved = std::get_if<Unserved>(&reply)) {
-    return net::EtcdError(ReasonOf(*unserved));
-  }
   if (const auto* refusal = std::get_if<Refusal>(&reply)) {
-    return net::EtcdError(net::ReasonOf(*refusal), refusal->text);
+    return net::EtcdError(*refusal);
   }
-  const kv::CommandError* const error = CommandErrorOf(reply);
-  if (HasError(reply, kv::CommandError::kReplyForgotten)) {
+  const Reason* const error = CommandErrorOf(reply);
+  if (HasError(reply, Reason::kReplyForgotten)) {
     return net::EtcdError(Reason::kResponseDropped);
   }
-  return error == nullptr ? std::nullopt : std::optional(net::EtcdError(net::ReasonOf(*error)));
+  return error == nullptr ? std::nullopt : std::optional(net::EtcdError(*error));
 }
 
 std::optional<rpc::Status> ErrorOf(const ReplyResult& reply, Api api, const ServiceContext& node) {
   if (api == Api::kEtcd) {
     const std::optional<absl::Status> error = ErrorOf(reply);
     return error ? std::optional(ToStatus(*error)) : std::nullopt;
-  }
-  if (const auto* unserved = std::get_if<Unserved>(&reply)) {
-    return ToStatus(net::NativeError(ReasonOf(*unserved)));
   }
   if (const auto* refusal = std::get_if<Refusal>(&reply)) {
     net::Error error = net::FromRefusal(*refusal, node.directory->ClientAddressOf(refusal->leader));
@@ -74,7 +61,7 @@ std::optional<rpc::Status> ErrorOf(const ReplyResult& reply, Api api, const Serv
     }
     return ToStatus(error);
   }
-  const kv::CommandError* const error = CommandErrorOf(reply);
+  const Reason* const error = CommandErrorOf(reply);
   return error == nullptr ? std::nullopt : std::optional(ToStatus(net::FromCommandError(*error)));
 }
 
@@ -176,7 +163,7 @@ void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Statu
       [waiting = call.release(), respond = std::move(respond)](const Status* status) mutable {
         CallPtr served(waiting);
         if (status == nullptr) {
-          served->reply = Unserved::kStopping;
+          served->reply = Refusal{Reason::kStopping};
           ReturnCall(served, &UnaryCall::FailIfError);
         } else {
           ReturnCall(served, [respond = std::move(respond), copy = *status](UnaryCall& done) {

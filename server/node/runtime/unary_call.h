@@ -21,7 +21,6 @@
 
 namespace lockstep::server {
 
-using net::Reason;
 using rpc::Access;
 
 enum class Api : std::uint8_t { kNative, kEtcd };

@@ -17,11 +17,11 @@ absl::Status StatusOfReply(const ReplyResult& reply, const ServiceContext& node)
   if (!error) {
     return absl::OkStatus();
   }
-  if (HasError(reply, kv::CommandError::kStandbyMismatch)) {
+  if (HasError(reply, Reason::kStandbyMismatch)) {
     return Diverged("the source has sent a change that does not continue the history of its key");
   }
-  return {HasError(reply, kv::CommandError::kCompacted) ? absl::StatusCode::kOutOfRange
-                                                        : absl::StatusCode::kUnavailable,
+  return {HasError(reply, Reason::kCompacted) ? absl::StatusCode::kOutOfRange
+                                              : absl::StatusCode::kUnavailable,
           kLocalErrorPrefix + error->text};
 }
 
@@ -121,8 +121,7 @@ absl::Status Local::Compact(Revision revision) const {
 
 absl::Status Local::RenewLease(LeaseId lease) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const ReplyResult reply, Take(SubmitBody(kv::RenewLease{lease})));
-  return HasError(reply, kv::CommandError::kLeaseNotFound) ? absl::OkStatus()
-                                                           : StatusOfReply(reply, *node_);
+  return HasError(reply, Reason::kLeaseNotFound) ? absl::OkStatus() : StatusOfReply(reply, *node_);
 }
 
 absl::StatusOr<ReadResult> Local::Read(lockstep::Read read) const {

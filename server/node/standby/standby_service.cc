@@ -31,8 +31,7 @@ void FailCall(CallPtr& call, ReplyResult reply) {
 }
 
 Refusal NotLeader(NodeId leader) {
-  return {
-      .kind = RefusalKind::kNotLeader, .leader = leader, .text = "this member is not the leader"};
+  return {.reason = Reason::kNotLeader, .leader = leader, .text = "this member is not the leader"};
 }
 
 absl::Status ServeStandbyStatus(CallPtr& call) {
@@ -190,7 +189,7 @@ void StandbyService::Stop() {
   worker_.reset();
   guards_.clear();
   while (std::optional<Waiting> waiting = TakeWaiting()) {
-    FailCall(waiting->call, Unserved::kStopping);
+    FailCall(waiting->call, Refusal{Reason::kStopping});
   }
 }
 
@@ -203,7 +202,7 @@ void StandbyService::Enqueue(Waiting waiting) {
     }
   }
   if (waiting.call != nullptr) {
-    FailCall(waiting.call, is_stopping_ ? Unserved::kStopping : Unserved::kQueueFull);
+    FailCall(waiting.call, Refusal{is_stopping_ ? Reason::kStopping : Reason::kQueueFull});
   } else {
     node_.dispatcher->standby_changes().Notify();
   }
@@ -254,7 +253,7 @@ void StandbyService::Serve(Waiting waiting) {
   CallPtr& call = waiting.call;
   // Nothing may be fenced for a client that has given up.
   if (node_.Now() >= call->ReplyDeadline() || call->cancellation.is_canceled()) {
-    FailCall(call, Unserved::kQueueFull);
+    FailCall(call, Refusal{Reason::kQueueFull});
     return;
   }
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(Seconds(1));

@@ -63,7 +63,7 @@ void Http2Connection::EndIfUnread(Stream& stream, bool over_budget) {
   stream.status.code = *code;
   if (code == absl::StatusCode::kDataLoss) {
     // Trailers need no flow-control window, and precede queued data.
-    stream.status.text = std::string(net::EtcdError(net::Reason::kResponseDropped).message());
+    stream.status.text = std::string(net::EtcdError(Reason::kResponseDropped).message());
     SubmitTrailer(stream);
   } else {
     nghttp2_submit_rst_stream(

@@ -134,9 +134,8 @@ void Authenticate(ApiStep& step, const pb::AuthenticateRequest& request,
 
 void AuthStatus(ApiStep& step, const pb::AuthStatusRequest&, pb::AuthStatusResponse& response) {
   const ModelAuth& auth = step.before.auth();
-  step.Require(
-      auth.Denies(step.call.sender, {{Need::kValidToken}}) != kv::CommandError::kInvalidToken,
-      ApiError::kInvalidToken);
+  step.Require(auth.Denies(step.call.sender, {{Need::kValidToken}}) != Reason::kInvalidToken,
+               ApiError::kInvalidToken);
   response.set_enabled(auth.is_enabled);
   response.set_authrevision(auth.revision);
 }

@@ -159,13 +159,13 @@ std::vector<ApiError> ErrorsOf(const net::CallStatus& status, std::string_view m
   return errors;
 }
 
-ApiError ToApiError(std::optional<kv::CommandError> error) {
+ApiError ToApiError(std::optional<Reason> error) {
   constexpr int kOffset =
-      static_cast<int>(ApiError::kCorruptAlarm) - static_cast<int>(kv::CommandError::kCorruptAlarm);
+      static_cast<int>(ApiError::kCorruptAlarm) - static_cast<int>(Reason::kCorruptAlarm);
   static_assert(static_cast<int>(ApiError::kInvalidAuthChange) ==
-                static_cast<int>(kv::CommandError::kInvalidAuthChange) + kOffset);
+                static_cast<int>(Reason::kInvalidAuthChange) + kOffset);
   return !error.has_value() ? ApiError::kNone
-         : error == kv::CommandError::kNoSpaceAlarm
+         : error == Reason::kNoSpaceAlarm
              ? ApiError::kNoSpace
              : static_cast<ApiError>(static_cast<int>(*error) + kOffset);
 }

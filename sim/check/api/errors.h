@@ -52,7 +52,7 @@ enum class ApiError : std::uint8_t {
   kNotElected,
   kNoElectionLeader,
   kNoLeaderKey,
-  kCorruptAlarm,  // up to kInvalidAuthChange, in the order of kv::CommandError
+  kCorruptAlarm,  // up to kInvalidAuthChange, in the order of Reason
   kNoCredentials,
   kInvalidToken,
   kOldAuthRevision,
@@ -90,7 +90,7 @@ inline ApiError Classify(const net::CallStatus& status, std::string_view method 
   return ErrorsOf(status, method).front();
 }
 // REQUIRES: `error` is one of ModelAuth.
-ApiError ToApiError(std::optional<kv::CommandError> error);
+ApiError ToApiError(std::optional<Reason> error);
 // Returns the `cancel_reason` of a watch that is refused with this denial, or "" for kNone.
 std::string CancelReasonOf(ApiError denial);
 std::string Describe(ApiError error);

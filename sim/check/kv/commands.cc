@@ -56,12 +56,12 @@ class CommandChecker : public Checker {
       Fail<kAtResponse>("response-format", node,
                         "responded to a command with the result of a read");
     }
-    const auto* const error = std::get_if<kv::CommandError>(result);
+    const auto* const error = std::get_if<Reason>(result);
     if (error == nullptr && RaftOf(node).role() == Role::kFollower) {
       context_.probes.Count(Probe::kCommandForwarded);
     }
     // A denial needs no entry, and the workloads check it. A range may hold the key that alter-memory adds.
-    if ((error != nullptr && *error >= kv::CommandError::kNoCredentials) || !HasReference(node) ||
+    if ((error != nullptr && *error >= Reason::kNoCredentials) || !HasReference(node) ||
         judge_.HasSeenAlteredData()) {
       return;
     }
@@ -211,7 +211,7 @@ class AuditChecker : public Checker {
       expected.push_back(absl::StrCat(change.id.revision.value, " ", action, " ", change.key, " "));
     }
     const std::optional<kv::CommandResult>& result = reference().ResultAt(index);
-    if (result.has_value() && !std::holds_alternative<kv::CommandError>(*result)) {
+    if (result.has_value() && !std::holds_alternative<Reason>(*result)) {
       kv::Credentials credentials;
       const std::string action = AdminRecordOf(
           kv::DecodeCommand(judge_.canonical().At(index).entry.payload.view(), &credentials)

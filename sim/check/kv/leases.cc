@@ -63,8 +63,7 @@ class PromiseChecker : public Checker {
       CheckRemainingTime(node, call.mapped(), *read);
     } else if (const auto* const renewed = std::get_if<kv::LeaseRenewed>(result)) {
       CheckResult(node, call.mapped(), renewed);
-    } else if (result != nullptr &&
-               *result == kv::CommandResult(kv::CommandError::kLeaseNotFound)) {
+    } else if (result != nullptr && *result == kv::CommandResult(Reason::kLeaseNotFound)) {
       CheckResult(node, call.mapped(), nullptr);
     }
   }

@@ -123,11 +123,11 @@ class ReadChecker : public Checker {
         CheckOtherFields(node, pending.read, *result);
       }
     } else if (const auto* refusal = std::get_if<Refusal>(&reply.result)) {
-      if (refusal->kind == RefusalKind::kNotLeader && pending.at < node.now()) {
+      if (IsForAnotherMember(refusal->reason) && pending.at < node.now()) {
         context_.probes.Count(Probe::kReadRefusedAfterWaiting);
       }
     } else if (const auto* error =
-                   std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply.result))) {
+                   std::get_if<Reason>(std::get_if<kv::CommandResult>(&reply.result))) {
       CheckError(node, pending, *error);
     } else {
       Fail<kAtResponse>("response-format", node,
@@ -307,7 +307,7 @@ class ReadChecker : public Checker {
   }
 
   // A node may lag behind the committed state, but is never ahead of it. The workloads check permission denials.
-  void CheckError(const SimNode& node, const PendingRead& pending, kv::CommandError error) const {
+  void CheckError(const SimNode& node, const PendingRead& pending, Reason error) const {
     const ModelStore& store = reference().store();
     std::vector<Revision> wanted;
     if (pending.read.range.has_value()) {
@@ -315,18 +315,18 @@ class ReadChecker : public Checker {
     } else if (pending.read.transaction.has_value()) {
       AddRevisions(*pending.read.transaction, wanted);
     }
-    if (error >= kv::CommandError::kNoCredentials ||
-        (error == kv::CommandError::kReplyTooLarge && store.bounds_replies() &&
+    if (error >= Reason::kNoCredentials ||
+        (error == Reason::kReplyTooLarge && store.bounds_replies() &&
          pending.read.transaction.has_value())) {
       return;
     }
-    const bool is_compacted = error == kv::CommandError::kCompacted;
+    const bool is_compacted = error == Reason::kCompacted;
     const bool may_lag = pending.read.consistency != Consistency::kLinearizable;
     const auto explains = [&](Revision revision) {
       return revision != Revision() &&
-             (is_compacted ? !store.CanRead(revision)
-                           : error == kv::CommandError::kFutureRevision &&
-                                 (may_lag || revision > pending.committed));
+             (is_compacted
+                  ? !store.CanRead(revision)
+                  : error == Reason::kFutureRevision && (may_lag || revision > pending.committed));
     };
     if (std::ranges::none_of(wanted, explains)) {
       Fail<kAtResponse>("refusal-reason", node, "refused a read with \"",

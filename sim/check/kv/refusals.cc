@@ -175,7 +175,7 @@ class RefusalChecker : public Checker {
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body)) {
       // An acceptance excuses an unknown outcome only if the network has delivered the entry's commit before it.
-      if (reply->refusal != 0 || reply->position.index <= state_.commit_delivered) {
+      if (reply->refusal || reply->position.index <= state_.commit_delivered) {
         state_.relayed[reply->refusal] = state_.step + 1;
       }
     } else if (const auto* const append = std::get_if<raft::AppendEntries>(&message.body)) {
@@ -200,20 +200,20 @@ class RefusalChecker : public Checker {
       return;
     }
     const auto found = state_.forwards.extract({message.to, reply->number});
-    if (found.empty() || reply->refusal == 0 || IsInconsistencyExplained(node, reply->text)) {
+    if (found.empty() || !reply->refusal || IsInconsistencyExplained(node, reply->text)) {
       return;
     }
     const auto& [bytes, arrival] = found.mapped();
     kv::Credentials credentials;
     const std::optional<kv::Command> command = kv::DecodeCommand(bytes.view(), &credentials);
-    const auto kind = static_cast<RefusalKind>(reply->refusal);
+    const auto reason = *reply->refusal;
     const bool is_justified =
-        kind == RefusalKind::kNotLeader
-            ? std::max(state_.followed, state_.transferred) >= arrival.step
-        : kind == RefusalKind::kInvalid    ? true  // checked at the forwarding member
-        : kind == RefusalKind::kOverloaded ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) &&
-                                                 HoldsTooMuch(node, message.to, bytes)
-                                           : LeaderHasReason(command.value(), kind, arrival);
+        reason == Reason::kNotLeader ? std::max(state_.followed, state_.transferred) >= arrival.step
+        : reason == Reason::kInvalid || reason == Reason::kResponseTooLarge
+            ? true  // checked at the forwarding member
+        : reason == Reason::kOverloaded ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) &&
+                                              HoldsTooMuch(node, message.to, bytes)
+                                        : LeaderHasReason(command.value(), reason, arrival);
     if (!is_justified) {
       Fail("refusal-reason", node, "refused a command of node ", message.to, " with \"",
            reply->text, "\", but that reason never held while the command waited");
@@ -261,7 +261,7 @@ class RefusalChecker : public Checker {
     }
     const Pending& pending = found.mapped();
     const auto* refusal = std::get_if<Refusal>(&reply.result);
-    if (pending.is_invalid && (refusal == nullptr || refusal->kind != RefusalKind::kInvalid)) {
+    if (pending.is_invalid && (refusal == nullptr || refusal->reason != Reason::kInvalid)) {
       Fail("request-validation", node, "did not refuse request ", reply.id,
            " as invalid, but it is malformed or exceeds the request limits");
     }
@@ -269,31 +269,31 @@ class RefusalChecker : public Checker {
       return;
     }
     // A new field of Refusal must be checked here.
-    const auto& [kind, leader, text, is_state_unconfirmed, is_response_too_large, is_disk_stalled] =
-        *refusal;
+    const auto& [reason, leader, text] = *refusal;
     const auto* read = std::get_if<Read>(&pending.request.body);
     const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
-    const bool has_wrong_leader = kind == RefusalKind::kNotLeader &&
+    const bool has_wrong_leader = IsForAnotherMember(reason) &&
                                   state_.leader_changed < pending.arrival.step &&
                                   leader != RaftOf(node).leader();
     const bool lacks_memory =
-        kind == RefusalKind::kInvalid &&
+        (reason == Reason::kInvalid || reason == Reason::kResponseTooLarge) &&
         MayExceedMemory(pending.request, reference().store(), node.config().memory_bytes_max);
     const bool is_justified =
-        is_response_too_large ? kind == RefusalKind::kInvalid && read != nullptr &&
-                                    node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
-        : is_disk_stalled ? kind == RefusalKind::kNotLeader  // checked in liveness/stalls.cc
-                          : HasReason(node, pending, kind);
+        reason == Reason::kResponseTooLarge
+            ? read != nullptr && node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
+            : reason == Reason::kDiskStalled ||  // checked in liveness/stalls.cc
+                  HasReason(node, pending, reason);
 
     if (!(is_justified || lacks_memory) || has_wrong_leader || text.empty() ||
-        is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
+        (reason == Reason::kStateUnconfirmed) != (IsForAnotherMember(reason) && needs_no_leader)) {
       Fail("refusal-reason", node, "refused request ", reply.id, " with \"", text, "\", but ",
            !is_justified ? "that reason never held while the request waited"
            : has_wrong_leader
                ? absl::StrCat("named node ", leader.value, " as leader instead of node ",
                               RaftOf(node).leader().value)
-           : text.empty() ? "a refusal must give a reason"
-                          : "set is_state_unconfirmed wrongly");
+           : text.empty()
+               ? "a refusal must give a reason"
+               : "only a serializable read needs its state confirmed instead of a leader");
     }
   }
 
@@ -327,8 +327,8 @@ class RefusalChecker : public Checker {
     std::uint64_t transferred = 0;
     std::uint64_t lacked_space = 0;
     std::uint64_t installed = 0;
-    std::uint64_t disconnected = 0;                 // from the leader, by a report of the network
-    std::map<std::uint8_t, std::uint64_t> relayed;  // by ForwardReply::refusal
+    std::uint64_t disconnected = 0;  // from the leader, by a report of the network
+    std::map<std::optional<Reason>, std::uint64_t> relayed;  // by ForwardReply::refusal
   };
 
   Arrival ArrivalAt(const SimNode& node) const {
@@ -361,29 +361,29 @@ class RefusalChecker : public Checker {
     return has_another && bytes > node.config().raft.uncommitted_bytes_max;
   }
 
-  bool LeaderHasReason(const kv::Command& command, RefusalKind kind, const Arrival& arrival) const {
-    switch (kind) {
-      case RefusalKind::kNotReady:
+  bool LeaderHasReason(const kv::Command& command, Reason reason, const Arrival& arrival) const {
+    switch (reason) {
+      case Reason::kNotReady:
         return VersionNeededBy(command) > arrival.version;
-      case RefusalKind::kNoSpace:
+      case Reason::kNoSpace:
         return AddsData(command) && state_.lacked_space >= arrival.step;
       default:
         return false;
     }
   }
 
-  bool HasReason(const SimNode& node, const Pending& pending, RefusalKind kind) const {
+  bool HasReason(const SimNode& node, const Pending& pending, Reason reason) const {
     const raft::Node& raft = RaftOf(node);
     const auto held = [&pending](std::uint64_t last) { return last >= pending.arrival.step; };
     const bool is_read = std::holds_alternative<Read>(pending.request.body);
     const std::optional<kv::Command> command = CommandOf(pending.request);
     const bool administers = !is_read && !command.has_value();
     const bool may_forward = command.has_value() && pending.request.forwards;
-    const auto was_relayed = [&](RefusalKind refusal) {
-      const auto found = state_.relayed.find(static_cast<std::uint8_t>(refusal));
+    const auto was_relayed = [&](std::optional<Reason> refusal) {
+      const auto found = state_.relayed.find(refusal);
       return may_forward && found != state_.relayed.end() && held(found->second);
     };
-    if (command.has_value() && LeaderHasReason(*command, kind, pending.arrival)) {
+    if (command.has_value() && LeaderHasReason(*command, reason, pending.arrival)) {
       return true;
     }
     // Followers forward from cluster version 4 on.
@@ -391,8 +391,9 @@ class RefusalChecker : public Checker {
         pending.request.waits_for_leader && !administers &&
         (is_read ? std::get<Read>(pending.request.body).consistency != Consistency::kSerializable
                  : pending.arrival.version >= raft::kRulesWithHistory);
-    switch (kind) {
-      case RefusalKind::kNotLeader:
+    switch (reason) {
+      case Reason::kNotLeader:
+      case Reason::kStateUnconfirmed:
         if (waits) {
           return false;
         }
@@ -400,31 +401,32 @@ class RefusalChecker : public Checker {
                              (held(state_.followed) &&
                               raft.now() >= pending.arrived + raft.config().election_timeout)
                        : held(state_.followed);
-      case RefusalKind::kOverloaded:
-        return pending.is_overloaded || was_relayed(kind) ||
+      case Reason::kOverloaded:
+        return pending.is_overloaded || was_relayed(reason) ||
                (command.has_value() && held(state_.transferred) &&
                 !pending.request.waits_for_leader);
-      case RefusalKind::kInvalid:
+      case Reason::kInvalid:
         return pending.is_invalid || administers ||
                MayConflict(pending.request, node.config().state_machine);
-      case RefusalKind::kDropped:
+      case Reason::kDropped:
         return !is_read && held(state_.leader_changed);
-      case RefusalKind::kUnknown: {
+      case Reason::kTimedOut: {
         // The leader's response may be lost, or be overtaken by the entry.
         const bool may_lose_response =
             may_forward && !(waits && std::holds_alternative<kv::RenewLease>(*command)) &&
             (held(state_.leader_changed) || held(state_.disconnected) ||
-             was_relayed(RefusalKind()) ||
+             was_relayed(std::nullopt) ||
              raft.now() >= pending.arrived + ForwardingTimeout(raft.config()));
         return raft.now() >= pending.request.deadline || may_lose_response ||
                (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
       }
-      case RefusalKind::kNotReady:
-        return administers || was_relayed(kind);
-      case RefusalKind::kNoSpace:
-        return was_relayed(kind);
+      case Reason::kNotReady:
+        return administers || was_relayed(reason);
+      case Reason::kNoSpace:
+        return was_relayed(reason);
+      default:
+        return false;
     }
-    return false;
   }
 
   State state_;

@@ -215,8 +215,8 @@ class StalledLogChecker : public Checker {
 
   void Responds(const SimNode& node, const Reply& reply) override {
     const auto* const refusal = std::get_if<Refusal>(&reply.result);
-    if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled &&
-        !MayReachBacklog()) {
+    if (met_stall_.erase(reply.id) == 0 && refusal != nullptr &&
+        refusal->reason == Reason::kDiskStalled && !MayReachBacklog()) {
       Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id,
                         " for a stalled disk, but its disk did not hold it back");
     }

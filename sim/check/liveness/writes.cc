@@ -89,7 +89,7 @@ class LostWriteChecker : public Checker {
   // A write may be forwarded again after a refusal, or only now if the network has not delivered a leader's messages.
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
-    if (reply != nullptr && reply->refusal != 0) {
+    if (reply != nullptr && reply->refusal.has_value()) {
       since_ = RaftOf(node).now();
     }
     if (IsAddressedTo(node, message) &&
@@ -212,7 +212,7 @@ class KnownOutcomeChecker : public Checker {
 
   void Responds(const SimNode& node, const Reply& reply) override {
     const auto* const refusal = std::get_if<Refusal>(&reply.result);
-    if (refusal != nullptr && refusal->kind == RefusalKind::kUnknown) {
+    if (refusal != nullptr && refusal->reason == Reason::kTimedOut) {
       last_unknown_ = node.machine().world.scheduler.now();
     }
   }

@@ -306,12 +306,11 @@ class MemberChangeChecker : public Checker {
   }
 
   static void Check(const SimNode& node, const Pending& pending, const Refusal& refusal) {
-    if (!pending.is_deferred && ((refusal.kind == RefusalKind::kInvalid && !pending.is_invalid) ||
-                                 (refusal.kind == RefusalKind::kNotReady && !pending.is_busy))) {
+    if (!pending.is_deferred && ((refusal.reason == Reason::kInvalid && !pending.is_invalid) ||
+                                 (refusal.reason == Reason::kNotReady && !pending.is_busy))) {
       Fail("refusal-reason", node, "refused a membership change or leadership transfer with \"",
            refusal.text, "\", but ",
-           refusal.kind == RefusalKind::kInvalid ? "the request is valid for"
-                                                 : "nothing blocks it in",
+           refusal.reason == Reason::kInvalid ? "the request is valid for" : "nothing blocks it in",
            " the configuration (", ToText(pending.before.membership), ")");
     }
   }
@@ -353,7 +352,7 @@ class MemberChangeChecker : public Checker {
 
   // AuthChecker checks whether the denial is correct.
   static void Check(const SimNode& node, const Pending& pending, const kv::CommandResult& result) {
-    if (!std::holds_alternative<kv::CommandError>(result) || pending.requested.has_value() ||
+    if (!std::holds_alternative<Reason>(result) || pending.requested.has_value() ||
         pending.request.credentials == kv::Credentials::Member()) {
       Fail("response-format", node, "responded to membership or transfer request ",
            pending.request.id,

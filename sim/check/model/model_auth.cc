@@ -10,7 +10,6 @@
 namespace lockstep::sim {
 namespace {
 
-using kv::CommandError;
 using AuthAction = kv::AuthChange::Action;
 using Proof = kv::Credentials::Proof;
 
@@ -141,7 +140,7 @@ ModelAuth::Error ModelAuth::Denies(const kv::Credentials& sender, const Needs& n
     return std::nullopt;
   }
   if (needs.front().kind == Need::kMember) {
-    return CommandError::kPermissionDenied;
+    return Reason::kPermissionDenied;
   }
   if (!is_enabled) {
     return std::nullopt;
@@ -149,28 +148,28 @@ ModelAuth::Error ModelAuth::Denies(const kv::Credentials& sender, const Needs& n
   const std::string name = NameOf(sender);
   const auto user = users.find(name);
   if (sender.proof == Proof::kInvalid || (sender.proof == Proof::kToken && name.empty())) {
-    return CommandError::kInvalidToken;
+    return Reason::kInvalidToken;
   }
   if (sender.proof == Proof::kJwt && user != users.end() &&
       sender.number < user->second.password_revision) {
-    return CommandError::kOldAuthRevision;
+    return Reason::kOldAuthRevision;
   }
   for (const Need& need : needs) {
     const bool is_for_keys = need.kind == Need::kRead || need.kind == Need::kWrite;
     if (need.kind != Need::kValidToken && name.empty()) {
-      return CommandError::kNoCredentials;
+      return Reason::kNoCredentials;
     }
     if (need.kind == Need::kRoot && !IsRoot(sender)) {
-      return user == users.end() ? CommandError::kUserNotFound : CommandError::kPermissionDenied;
+      return user == users.end() ? Reason::kUserNotFound : Reason::kPermissionDenied;
     }
     if (need.is_via_lease && IsRoot(sender)) {
       continue;
     }
     if (is_for_keys && sender.proof == Proof::kJwt && sender.number < revision) {
-      return CommandError::kOldAuthRevision;
+      return Reason::kOldAuthRevision;
     }
     if (is_for_keys && !IsRoot(sender) && !Covers(name, need)) {
-      return CommandError::kPermissionDenied;
+      return Reason::kPermissionDenied;
     }
   }
   return std::nullopt;
@@ -187,10 +186,10 @@ ModelAuth::Error ModelAuth::AlarmRefuses(const kv::Command& command) const {
   Error error;
   for (const kv::Alarm& alarm : alarms) {
     if (alarm.type == kv::Alarm::Type::kCorrupt && writes) {
-      return CommandError::kCorruptAlarm;
+      return Reason::kCorruptAlarm;
     }
     if (alarm.type == kv::Alarm::Type::kNoSpace && AddsData(command)) {
-      error = CommandError::kNoSpaceAlarm;
+      error = Reason::kNoSpaceAlarm;
     }
   }
   return error;
@@ -199,10 +198,10 @@ ModelAuth::Error ModelAuth::AlarmRefuses(const kv::Command& command) const {
 ModelAuth::Error ModelAuth::Execute(const kv::AuthChange& change) {
   if (change.action == AuthAction::kEnable) {
     if (!users.contains("root")) {
-      return CommandError::kRootUserMissing;
+      return Reason::kRootUserMissing;
     }
     is_enabled = users.at("root").roles.contains("root");
-    return is_enabled ? Error() : CommandError::kRootRoleMissing;
+    return is_enabled ? Error() : Reason::kRootRoleMissing;
   }
   if (change.action == AuthAction::kDisable) {
     revision += std::exchange(is_enabled, false) ? 1 : 0;
@@ -222,28 +221,28 @@ ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
   const auto& [action, name, role, password_hash, no_password, permission] = change;
   if (action == AuthAction::kAddUser) {
     if (name.empty()) {
-      return CommandError::kUserNameEmpty;
+      return Reason::kUserNameEmpty;
     }
     return users.emplace(name, User{no_password ? "" : password_hash, no_password, revision + 1})
                    .second
                ? Error()
-               : CommandError::kUserExists;
+               : Reason::kUserExists;
   }
   if (is_enabled && name == "root" &&
       (action == AuthAction::kDeleteUser ||
        (action == AuthAction::kRevokeRole && role == "root"))) {
-    return CommandError::kInvalidAuthChange;
+    return Reason::kInvalidAuthChange;
   }
   if (!users.contains(name)) {
-    return CommandError::kUserNotFound;
+    return Reason::kUserNotFound;
   }
   User& user = users.at(name);
   if (action == AuthAction::kRevokeRole) {
-    return user.roles.erase(role) == 1 ? Error() : CommandError::kRoleNotGranted;
+    return user.roles.erase(role) == 1 ? Error() : Reason::kRoleNotGranted;
   }
   if (action == AuthAction::kGrantRole) {
     if (role != "root" && !roles.contains(role)) {
-      return CommandError::kRoleNotFound;
+      return Reason::kRoleNotFound;
     }
     user.roles.insert(role);
     return std::nullopt;
@@ -262,18 +261,18 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
   const kv::Permission& permission = change.permission;
   if (change.action == AuthAction::kAddRole) {
     if (change.role.empty()) {
-      return CommandError::kRoleNameEmpty;
+      return Reason::kRoleNameEmpty;
     }
-    return roles.try_emplace(change.role).second ? Error() : CommandError::kRoleExists;
+    return roles.try_emplace(change.role).second ? Error() : Reason::kRoleExists;
   }
   if ((change.action == AuthAction::kDeleteRole && is_enabled && change.role == "root") ||
       (change.action == AuthAction::kGrantPermission &&
        (permission.key.empty() ||
         !ModelStore::IsIn(permission.key, {permission.key, permission.end})))) {
-    return CommandError::kInvalidAuthChange;
+    return Reason::kInvalidAuthChange;
   }
   if (!roles.contains(change.role)) {
-    return CommandError::kRoleNotFound;
+    return Reason::kRoleNotFound;
   }
   if (change.action == AuthAction::kDeleteRole) {
     roles.erase(change.role);
@@ -288,7 +287,7 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
   });
   if (change.action == AuthAction::kRevokePermission) {
     if (same == all.end()) {
-      return CommandError::kPermissionNotGranted;
+      return Reason::kPermissionNotGranted;
     }
     all.erase(same);
   } else if (same != all.end()) {
@@ -302,12 +301,12 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
 
 ModelAuth::Error ModelAuth::Execute(const kv::LogIn& log_in, Index index, ClusterTime now) {
   if (!is_enabled) {
-    return CommandError::kAuthNotEnabled;
+    return Reason::kAuthNotEnabled;
   }
   if (!users.contains(log_in.user) ||
       (!log_in.password_hash.empty() &&
        log_in.password_hash != users.at(log_in.user).password_hash)) {
-    return CommandError::kAuthFailed;
+    return Reason::kAuthFailed;
   }
   tokens[index.value] = {log_in.user, log_in.token_digest, log_in.time_to_live, {}};
   return Renew({Proof::kToken, log_in.token_digest, index.value}, now);
@@ -315,7 +314,7 @@ ModelAuth::Error ModelAuth::Execute(const kv::LogIn& log_in, Index index, Cluste
 
 ModelAuth::Error ModelAuth::Renew(const kv::Credentials& token, ClusterTime now) {
   if (token.proof != Proof::kToken || !tokens.contains(token.number)) {
-    return CommandError::kInvalidToken;
+    return Reason::kInvalidToken;
   }
   Token& renewed = tokens.at(token.number);
   renewed.ends = {now.value + static_cast<std::uint64_t>(renewed.time_to_live.ns)};

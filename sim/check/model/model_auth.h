@@ -45,7 +45,7 @@ struct ModelAuth {
     ClusterTime ends;
     friend bool operator==(const Token&, const Token&) = default;
   };
-  using Error = std::optional<kv::CommandError>;
+  using Error = std::optional<Reason>;
 
   static ModelAuth FromRows(const kv::AuthRows& rows);
 

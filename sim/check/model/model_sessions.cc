@@ -81,7 +81,7 @@ kv::CommandResult ModelSessions::Open(SessionId id, const kv::OpenSession& comma
     EvictSessions();
   }
   if (sessions_.size() >= bounds_.sessions_max) {
-    return kv::CommandError::kTooManySessions;
+    return Reason::kTooManySessions;
   }
   Session& session = sessions_[id];
   session.time_to_live =
@@ -98,27 +98,27 @@ kv::CommandResult ModelSessions::Close(SessionId id) {
 std::optional<kv::CommandResult> ModelSessions::Admit(const kv::Transact& command) {
   const auto found = sessions_.find(command.session);
   if (found == sessions_.end()) {
-    return kv::CommandError::kUnknownSession;
+    return Reason::kUnknownSession;
   }
   Session& session = found->second;
   session.last_used = now_;
   Acknowledge(session, command.acknowledged);
   if (command.sequence <= session.acknowledged) {
-    return kv::CommandError::kAcknowledged;
+    return Reason::kAcknowledged;
   }
   if (const auto kept = session.replies.find(command.sequence); kept != session.replies.end()) {
     ++replays_;
     return kept->second;
   }
   if (session.evicted.contains(command.sequence)) {
-    return kv::CommandError::kReplyForgotten;
+    return Reason::kReplyForgotten;
   }
   // The oldest unacknowledged command is never refused, because its reply lets the client free the others.
   const bool oldest = command.sequence == session.acknowledged + 1 && cluster_version_ > 1;
   if (IsKept(command) && !oldest &&
       (session.replies.size() + session.evicted.size() >= bounds_.unacknowledged_replies_max ||
        session.bytes >= bounds_.unacknowledged_reply_bytes_max)) {
-    return kv::CommandError::kTooManyUnacknowledged;
+    return Reason::kTooManyUnacknowledged;
   }
   return std::nullopt;
 }

@@ -11,7 +11,6 @@
 namespace lockstep::sim {
 namespace {
 
-using kv::CommandError;
 using kv::KeyValue;
 using kv::SortOrder;
 using kv::SortTarget;
@@ -128,12 +127,12 @@ std::span<const ModelStore::Change> ModelStore::ChangesBetween(Revision after,
   return after < last ? std::span(above(after), above(last)) : std::span<const Change>();
 }
 
-std::variant<kv::RangeResult, CommandError> ModelStore::Read(const kv::Range& range) const {
+std::variant<kv::RangeResult, Reason> ModelStore::Read(const kv::Range& range) const {
   if (range.revision > revision_) {
-    return CommandError::kFutureRevision;
+    return Reason::kFutureRevision;
   }
   if (range.revision != Revision() && !CanRead(range.revision)) {
-    return CommandError::kCompacted;
+    return Reason::kCompacted;
   }
   return Select(range, revision_);
 }
@@ -319,19 +318,19 @@ std::uint64_t ModelStore::EstimateReply(const Operations& operations, bool selec
   return bytes;
 }
 
-std::optional<CommandError> ModelStore::Refuses(const Operations& operations) const {
+std::optional<Reason> ModelStore::Refuses(const Operations& operations) const {
   for (const kv::Operation* each : operations) {
     if (const auto* range = std::get_if<kv::Range>(each)) {
       const auto read = Read(*range);
-      if (const auto* refusal = std::get_if<CommandError>(&read)) {
+      if (const auto* refusal = std::get_if<Reason>(&read)) {
         return *refusal;
       }
     } else if (const auto* put = std::get_if<kv::Put>(each)) {
       if (put->lease != LeaseId() && !leases_.contains(put->lease)) {
-        return CommandError::kLeaseNotFound;
+        return Reason::kLeaseNotFound;
       }
       if ((put->keeps_value || put->keeps_lease) && !keys_.contains(put->key)) {
-        return CommandError::kKeyNotFound;
+        return Reason::kKeyNotFound;
       }
     }
   }
@@ -339,13 +338,13 @@ std::optional<CommandError> ModelStore::Refuses(const Operations& operations) co
                           EstimateReply(operations, false) <= reply_bytes_max_ ||
                           (cluster_version_ >= raft::kRulesWithSelectedSize &&
                            EstimateReply(operations, true) <= reply_bytes_max_);
-  return reply_fits ? std::nullopt : std::optional(CommandError::kReplyTooLarge);
+  return reply_fits ? std::nullopt : std::optional(Reason::kReplyTooLarge);
 }
 
 kv::CommandResult ModelStore::Execute(const kv::Transaction& transaction) {
   Operations operations;
   Flatten(transaction, operations);
-  if (const std::optional<CommandError> error = Refuses(operations)) {
+  if (const std::optional<Reason> error = Refuses(operations)) {
     return *error;
   }
   Begin();
@@ -435,11 +434,11 @@ kv::CommandResult ModelStore::Execute(const kv::Compact& command) {
     return kv::Compacted{revision_};
   }
   if (command.revision > revision_) {
-    return CommandError::kFutureRevision;
+    return Reason::kFutureRevision;
   }
   const bool is_first = command.revision == Revision() && compacted_ == Revision();
   if (!is_first && command.revision <= compacted_) {
-    return CommandError::kCompacted;
+    return Reason::kCompacted;
   }
   compacted_ = command.revision;
   return kv::Compacted{revision_};
@@ -455,14 +454,14 @@ kv::CommandResult ModelStore::Execute(const kv::GrantLease& command, Index index
     } while (lease == LeaseId() || leases_.count(lease) != 0);
   }
   if (!leases_.emplace(lease, Lease{command.time_to_live, now, index}).second) {
-    return CommandError::kLeaseExists;
+    return Reason::kLeaseExists;
   }
   return kv::LeaseGranted{lease, command.time_to_live, revision_};
 }
 
 kv::CommandResult ModelStore::Execute(const kv::RevokeLease& command) {
   if (leases_.count(command.lease) == 0) {
-    return CommandError::kLeaseNotFound;
+    return Reason::kLeaseNotFound;
   }
   DeleteLease(command.lease);
   return kv::LeaseRevoked{revision_};
@@ -471,7 +470,7 @@ kv::CommandResult ModelStore::Execute(const kv::RevokeLease& command) {
 kv::CommandResult ModelStore::Execute(const kv::RenewLease& command, Index index, ClusterTime now) {
   const auto found = leases_.find(command.lease);
   if (found == leases_.end()) {
-    return CommandError::kLeaseNotFound;
+    return Reason::kLeaseNotFound;
   }
   found->second.renewed = now;
   found->second.entry = index;

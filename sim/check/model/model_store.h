@@ -59,7 +59,7 @@ class ModelStore {
   std::vector<std::pair<LeaseId, Lease>> ExpireLeases(const std::vector<LeaseId>& candidates,
                                                       ClusterTime now);
 
-  std::variant<kv::RangeResult, kv::CommandError> Read(const kv::Range& range) const;
+  std::variant<kv::RangeResult, Reason> Read(const kv::Range& range) const;
   // Reads the range, even at a compacted revision. Uses `revision` if the range specifies none.
   kv::RangeResult Select(const kv::Range& range, Revision revision) const;
 
@@ -119,7 +119,7 @@ class ModelStore {
   // Estimates the reply's size before execution: from the keys that ranges select if `selects`, else from all keys that
   // they may hold.
   std::uint64_t EstimateReply(const Operations& operations, bool selects) const;
-  std::optional<kv::CommandError> Refuses(const Operations& operations) const;
+  std::optional<Reason> Refuses(const Operations& operations) const;
 
   void Begin() { next_ = {revision_.Next(), 0}; }
   kv::RowId NextChange() const;  // `next_`, unless the cluster version limits a revision's size

@@ -82,7 +82,7 @@ void Reference::Apply(const raft::Entry& entry) {
     const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view(), &sender_);
     if (!command.has_value() || kv::VersionOf(*command) > cluster_version_ ||
         (sender_ != kv::Credentials() && cluster_version_ < raft::kRulesWithAuth)) {
-      results_.back() = kv::CommandError::kUndecodable;
+      results_.back() = Reason::kUndecodable;
     } else {
       by_command_[IdentityOf(*command)].push_back(entry.index);
       senders_.back().user = auth_.NameOf(sender_);
@@ -146,11 +146,11 @@ kv::CommandResult Reference::ExecuteIfPermitted(const kv::Command& command, Inde
   };
   if (const auto* close = std::get_if<kv::CloseSession>(&command);
       close && is_foreign(close->session)) {
-    return kv::CommandError::kPermissionDenied;
+    return Reason::kPermissionDenied;
   }
   if (const auto* transact = std::get_if<kv::Transact>(&command);
       transact && is_foreign(transact->session)) {
-    return kv::CommandError::kUnknownSession;
+    return Reason::kUnknownSession;
   }
   if (const auto refusal = auth_.AlarmRefuses(command)) {
     return *refusal;

@@ -21,16 +21,16 @@ namespace {
 
 using Action = AuthChange::Action;
 using Proof = Credentials::Proof;
-using Outcome = std::optional<CommandError>;
+using Outcome = std::optional<Reason>;
 
 constexpr Outcome kDone = std::nullopt;
-constexpr Outcome kDenied = CommandError::kPermissionDenied;
-constexpr Outcome kInvalidToken = CommandError::kInvalidToken;
+constexpr Outcome kDenied = Reason::kPermissionDenied;
+constexpr Outcome kInvalidToken = Reason::kInvalidToken;
 
 Credentials As(std::string user) { return {Proof::kCertificate, std::move(user)}; }
 
 Outcome OutcomeOf(const CommandResult& result) {
-  const auto* error = std::get_if<CommandError>(&result);
+  const auto* error = std::get_if<Reason>(&result);
   return error == nullptr ? kDone : *error;
 }
 
@@ -95,7 +95,7 @@ class AuthTest : public testing::Test {
     return m_.machine
         .Apply(m_.log.Next(raft::EntryKind::kCommand, EncodeCommand(command, credentials)), true,
                &audit_)
-        .value_or(CommandError::kUndecodable);
+        .value_or(Reason::kUndecodable);
   }
   Outcome Try(const Credentials& credentials, const Command& command) {
     return OutcomeOf(Apply(credentials, command));
@@ -120,7 +120,7 @@ TEST_F(AuthTest, ATransactionNeedsPermissionsForBothBranchesAndNestedOperations)
   EXPECT_EQ(otherwise(Range{{"a/", "a1"}}), kDenied);
   EXPECT_EQ(otherwise(Nested{{PutTransaction("b", "")}}), kDenied);
   EXPECT_EQ(Try(As("alice"), Transact{.transaction = {{Condition{.key = "b"}}, {}, {}}}), kDenied);
-  EXPECT_EQ(Try({}, PutCommand("a/1", "")), CommandError::kNoCredentials);
+  EXPECT_EQ(Try({}, PutCommand("a/1", "")), Reason::kNoCredentials);
   EXPECT_EQ(m_.machine.revision(), Machine().revision());
 }
 
@@ -143,7 +143,7 @@ TEST_F(AuthTest, ASavedReplyIsForItsUserWhileThePermissionLasts) {
       std::get<SessionOpened>(Apply(As("alice"), OpenSession{Seconds(60)})).session;
   const Transact put{.session = session, .sequence = 1, .transaction = PutTransaction("a/1", "")};
   ASSERT_EQ(Try(As("alice"), put), kDone);
-  EXPECT_EQ(Try(As("bob"), put), CommandError::kUnknownSession);
+  EXPECT_EQ(Try(As("bob"), put), Reason::kUnknownSession);
   EXPECT_EQ(Try(As("bob"), CloseSession{session}), kDenied);
   ASSERT_EQ(Try(As(kRoot), PermissionOfAlice(Action::kRevokePermission)), kDone);
   EXPECT_EQ(Try(As("alice"), put), kDenied);
@@ -168,9 +168,9 @@ TEST_F(AuthTest, ANewPasswordInvalidatesTokensAndLoginsInFlight) {
   ASSERT_EQ(Try(jwt, GrantLease{LeaseId{1}, Seconds(60)}), kDone);
   ASSERT_EQ(Try(As(kRoot), AuthChange{Action::kChangePassword, "alice", "", "new hash"}), kDone);
   EXPECT_EQ(Try(token, PutCommand("a/1", "")), kInvalidToken);
-  EXPECT_EQ(Try(jwt, GrantLease{LeaseId{2}, Seconds(60)}), CommandError::kOldAuthRevision);
+  EXPECT_EQ(Try(jwt, GrantLease{LeaseId{2}, Seconds(60)}), Reason::kOldAuthRevision);
   EXPECT_EQ(Try(Credentials::Member(), LogIn{"alice", "hash", "digest", Seconds(10)}),
-            CommandError::kAuthFailed);
+            Reason::kAuthFailed);
 }
 
 TEST_F(AuthTest, OnlyAMemberIssuesTokens) {
@@ -182,7 +182,7 @@ TEST_F(AuthTest, UsersTokensAndAlarmsSurviveARestart) {
   ASSERT_EQ(Try(As(kRoot), SetAlarm{{NodeId{3}, Alarm::Type::kNoSpace}, true}), kDone);
   std::optional<Machine> restarted = Machine::FromImage(m_.machine.ToImage());
   m_.machine = std::move(restarted).value_or(Machine());
-  EXPECT_EQ(Try(token, PutCommand("a/1", "")), CommandError::kNoSpaceAlarm);
+  EXPECT_EQ(Try(token, PutCommand("a/1", "")), Reason::kNoSpaceAlarm);
   EXPECT_EQ(Try(token, Transact{.transaction = DeleteTransaction("a/1")}), kDone);
   EXPECT_EQ(Try(token, Transact{.transaction = DeleteTransaction("r")}), kDenied);
 }
@@ -229,7 +229,7 @@ class AuthReplicasTest : public ThreeReplicasTest {
 TEST_F(AuthReplicasTest, ADeniedCommandStaysOutOfTheLog) {
   const Index before = LastIndex();
   EXPECT_EQ(Await(Send(leader_, As("alice"), PutCommand("b", ""))), kDenied);
-  EXPECT_EQ(Await(Send(follower_, {}, PutCommand("a/1", ""))), CommandError::kNoCredentials);
+  EXPECT_EQ(Await(Send(follower_, {}, PutCommand("a/1", ""))), Reason::kNoCredentials);
   EXPECT_EQ(LastIndex(), before);
 }
 
@@ -286,7 +286,7 @@ TEST_F(AuthReplicasTest, ALeaderReplayingAuthEnableDeniesAnAnonymousTransfer) {
   }
   const std::uint64_t leader = replaying_leader();
   ASSERT_FALSE(replicas_.replica(leader).machine().auth().is_enabled());
-  EXPECT_EQ(Await(Send(leader, {}, TransferLeadership{})), CommandError::kNoCredentials);
+  EXPECT_EQ(Await(Send(leader, {}, TransferLeadership{})), Reason::kNoCredentials);
 }
 
 TEST_F(AuthReplicasTest, AWatchIsCanceledExactlyAtTheRevocation) {
@@ -315,7 +315,7 @@ TEST(AuthVersionTest, NothingIsEnabledBeforeAllMembersCanEnforceIt) {
   LoggedMachine m;
   m.SetRules(raft::kRulesWithAuth - 1);
   for (const AuthChange& change : EnableAuthCommands()) {
-    EXPECT_EQ(OutcomeOf(m.Apply(change)), CommandError::kUndecodable);
+    EXPECT_EQ(OutcomeOf(m.Apply(change)), Reason::kUndecodable);
   }
   EXPECT_FALSE(m.machine.auth().is_enabled());
 }

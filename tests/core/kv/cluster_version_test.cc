@@ -48,7 +48,7 @@ TEST_F(ClusterVersionTest, AdvancingIsIdempotentAndChangesNoKey) {
   Transact(PutTransaction("k", "v"));
   const std::optional<KeyValue> before = machine.Find("k");
   const Compact advance{.revision = {100}, .advances = true};
-  EXPECT_EQ(Apply(advance), CommandResult(CommandError::kUndecodable));
+  EXPECT_EQ(Apply(advance), CommandResult(Reason::kUndecodable));
   SetRules(raft::kRulesWithAdvance);
   EXPECT_EQ(Apply(advance), CommandResult(Compacted{{100}}));
   EXPECT_EQ(Transact(PutTransaction("other", "v")).revision, Revision{101});
@@ -56,7 +56,7 @@ TEST_F(ClusterVersionTest, AdvancingIsIdempotentAndChangesNoKey) {
   EXPECT_EQ(Restarted().store().history().compacted(), Revision{100});
   EXPECT_EQ(machine.Find("k"), before);
   EXPECT_EQ(Apply(Compact{.revision = kAdvanceRevisionMax.Next(), .advances = true}),
-            CommandResult(CommandError::kFutureRevision));
+            CommandResult(Reason::kFutureRevision));
 }
 
 TEST_F(ClusterVersionTest, LeaseIdsBecomeSigned) {
@@ -79,7 +79,7 @@ TEST_F(ClusterVersionTest, ASortedRangeCountsOnlyReturnedKeysTowardsTheReplyLimi
   const auto fits = [this](SortOrder order) {
     Transaction ranges;
     ranges.then.assign(128, Range{.keys = {"a", "c"}, .limit = 1, .order = order});
-    return Transact({}, 0, ranges) != CommandResult(CommandError::kReplyTooLarge);
+    return Transact({}, 0, ranges) != CommandResult(Reason::kReplyTooLarge);
   };
   EXPECT_FALSE(fits(SortOrder::kDescending));
   SetRules(raft::kRulesWithSelectedSize);

@@ -83,7 +83,7 @@ TEST(CompressedValueTest, IsRejectedWhenNestedOrBeforeItsClusterVersion) {
   EXPECT_FALSE(DecodeCommand(EncodeCommand(outer)).has_value());
   LoggedMachine logged;
   logged.SetRules(raft::kRulesOfRelease03);
-  EXPECT_EQ(logged.Apply(CompressedPut()), CommandResult(CommandError::kUndecodable));
+  EXPECT_EQ(logged.Apply(CompressedPut()), CommandResult(Reason::kUndecodable));
 }
 
 }  // namespace

@@ -127,8 +127,7 @@ void ApplyToBoth(const StoreStep& step, CheckpointedStore& stored, sim::ModelSto
   switch (step.kind) {
     case Kind::kTransaction: {
       TransactionResult done;
-      const std::optional<CommandError> error =
-          store.Execute(step.transaction, {}, work, &done).Take();
+      const std::optional<Reason> error = store.Execute(step.transaction, {}, work, &done).Take();
       const CommandResult result = error.has_value() ? CommandResult(*error) : done;
       RC_ASSERT(result == model.Execute(step.transaction));
       return;
@@ -243,7 +242,7 @@ TEST(HistoryTest, BeginsWhenItIsEnabled) {
   store.Execute(PutTransaction("k", "3"));
   const auto value_at = [&store](std::uint64_t revision) -> std::string {
     const auto read = store.Read({.keys = {"k"}, .revision = {revision}});
-    if (std::holds_alternative<CommandError>(read)) return "compacted";
+    if (std::holds_alternative<Reason>(read)) return "compacted";
     return std::get<RangeResult>(read).found.at(0).value;
   };
   EXPECT_EQ(value_at(2), "compacted");

@@ -170,7 +170,7 @@ TEST_F(HostedMachineTest, OnlyCommandsChangeRows) {
     const auto reply =
         cluster_.Call(leader_, kv::Transact{.transaction = {{}, {}, {std::move(operation)}}});
     const auto* refusal = std::get_if<Refusal>(&reply);
-    return refusal != nullptr && refusal->kind == RefusalKind::kInvalid;
+    return refusal != nullptr && refusal->reason == Reason::kInvalid;
   };
   const std::string rows = "lockstep/machine/journal/";
   EXPECT_TRUE(is_refused(kv::Put{rows, "v"}));
@@ -196,9 +196,9 @@ TEST_F(HostedMachineTest, RequestsForAnotherStateMachineAreRefused) {
       cluster_.CallForRefusal(follower(), Read{.keys = {}, .query = kv::Invocation{"other", ""}})
           .text,
       text);
-  EXPECT_EQ(
-      cluster_.CallForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"No\n", ""}}).kind,
-      RefusalKind::kInvalid);
+  EXPECT_EQ(cluster_.CallForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"No\n", ""}})
+                .reason,
+            Reason::kInvalid);
 }
 
 TEST_F(HostedMachineTest, AMemberWithoutTheMachineStopsAtTheFirstCommandAndLosesNothing) {

@@ -27,7 +27,7 @@ class LeaseMachine : public LoggedMachine {
   bool Has(const std::string& key) const { return machine.Find(key).has_value(); }
 };
 
-const CommandResult kNotFound = CommandError::kLeaseNotFound;
+const CommandResult kNotFound = Reason::kLeaseNotFound;
 
 TEST(LeaseTest, ExpiryDeletesAllKeysInOneRevision) {
   LeaseMachine m;
@@ -88,8 +88,7 @@ TEST(LeaseTest, ChoosesAnIdThatIsFree) {
   EXPECT_NE(first.lease, LeaseId());
   EXPECT_NE(first.lease, second.lease);
   EXPECT_LT(first.lease.value, std::uint64_t{1} << 63);
-  EXPECT_EQ(m.Apply(GrantLease{first.lease, Seconds(5)}),
-            CommandResult(CommandError::kLeaseExists));
+  EXPECT_EQ(m.Apply(GrantLease{first.lease, Seconds(5)}), CommandResult(Reason::kLeaseExists));
 }
 
 TEST(LeaseTest, APutWithAnUnknownLeaseWritesNothing) {

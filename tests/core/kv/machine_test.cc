@@ -189,7 +189,7 @@ RC_GTEST_PROP(MachineProperty, DoesWhatPlainMapsDo, ()) {
       plain.membership = {chapter.entry.index,
                           *raft::DecodeMembership(chapter.entry.payload.view())};
     }
-    if (step.kind == Step::Kind::kMangled) expected = CommandError::kUndecodable;
+    if (step.kind == Step::Kind::kMangled) expected = Reason::kUndecodable;
     RC_ASSERT(result == expected);
     const ParsedImage image = plain.ToImage();
     const Image closed = BuildImageWithDigest(image);
@@ -285,7 +285,7 @@ TEST(MachineTest, AnUndecodableCommandPassesLikeANoOp) {
     a.log.Pass(Seconds(1));
     b.log.Pass(Seconds(1));
     EXPECT_EQ(a.machine.Apply(a.log.Next(raft::EntryKind::kCommand, payload)),
-              CommandResult(CommandError::kUndecodable));
+              CommandResult(Reason::kUndecodable));
     b.NoOp();
     EXPECT_EQ(a.machine.session_count(), 0u) << "its time counts";
     EXPECT_EQ(a.machine.ToImage(), b.machine.ToImage());

@@ -111,7 +111,7 @@ struct ModelMachine {
       session = unused >= row.time_to_live.ns ? sessions.erase(session) : std::next(session);
     }
     if (!command.has_value()) return std::nullopt;
-    if (VersionOf(*command) > membership.membership.rules) return CommandError::kUndecodable;
+    if (VersionOf(*command) > membership.membership.rules) return Reason::kUndecodable;
     return std::visit([this](const auto& body) { return Execute(body); }, *command);
   }
 
@@ -132,12 +132,12 @@ struct ModelMachine {
 
   CommandResult Execute(const Transact& transact) {
     if (transact.session == SessionId()) return store.Execute(transact.transaction);
-    if (sessions.count(transact.session) == 0) return CommandError::kUnknownSession;
+    if (sessions.count(transact.session) == 0) return Reason::kUnknownSession;
     SessionRow& row = sessions[transact.session];
     row.last_used = time;
     if (transact.acknowledged > row.acknowledged) row.acknowledged = transact.acknowledged;
     std::erase_if(row.replies, [&](const auto& reply) { return reply.first <= row.acknowledged; });
-    if (transact.sequence <= row.acknowledged) return CommandError::kAcknowledged;
+    if (transact.sequence <= row.acknowledged) return Reason::kAcknowledged;
     if (row.replies.count(transact.sequence) > 0) return row.replies[transact.sequence];
     const TransactionResult result = store.Execute(transact.transaction);
     if (membership.membership.rules < 2 || CanWrite(transact.transaction)) {

@@ -19,7 +19,7 @@ std::string ValueAt(const Machine& machine, const std::string& key) {
   return !found.has_value() ? "absent" : std::string(found->value);
 }
 
-CommandResult Error(CommandError error) { return error; }
+CommandResult Error(Reason error) { return error; }
 
 TEST(SessionTest, IsNamedAfterTheEntryThatOpenedIt) {
   LoggedMachine m;
@@ -112,7 +112,7 @@ TEST(SessionTest, CommandsOutsideAnyAreExecutedEveryTime) {
 
 TEST(SessionTest, UnknownIsAnErrorAndNeverMadeUp) {
   LoggedMachine m;
-  const CommandResult unknown = Error(CommandError::kUnknownSession);
+  const CommandResult unknown = Error(Reason::kUnknownSession);
   EXPECT_EQ(m.Transact(SessionId{7}, 1, PutTransaction("k", "1")), unknown);
   EXPECT_EQ(m.Transact(SessionId{7}, 1, PutTransaction("k", "1")), unknown);
   EXPECT_EQ(m.machine.session_count(), 0u);
@@ -129,7 +129,7 @@ TEST(SessionTest, ForgetsWhatIsAcknowledgedAndRefusesIt) {
   EXPECT_EQ(image.sessions[0].acknowledged, 2u);
   ASSERT_EQ(image.sessions[0].replies.size(), 2u);
   EXPECT_EQ(image.sessions[0].replies.begin()->first, 3u);
-  const CommandResult refused = Error(CommandError::kAcknowledged);
+  const CommandResult refused = Error(Reason::kAcknowledged);
   EXPECT_EQ(m.Transact(session, 2, PutTransaction("k", "1")), refused);
   EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), refused);
   EXPECT_EQ(m.machine.Find("k")->version, 4u);
@@ -142,14 +142,14 @@ TEST(SessionTest, DoesNotTakeAnAcknowledgementBack) {
   m.Transact(session, 2, PutTransaction("k", "2"), 1);
   // A delayed command from before the acknowledgement.
   m.Transact(session, 3, PutTransaction("k", "3"), 0);
-  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(CommandError::kAcknowledged));
+  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(Reason::kAcknowledged));
   EXPECT_EQ(ValueAt(m.machine, "k"), "3");
 }
 
 TEST(SessionTest, RefusesSequenceZeroAndCommandsThatAcknowledgeThemselves) {
   LoggedMachine m;
   const SessionId session = m.Open();
-  const CommandResult refused = Error(CommandError::kAcknowledged);
+  const CommandResult refused = Error(Reason::kAcknowledged);
   EXPECT_EQ(m.Transact(session, 0, PutTransaction("k", "1")), refused);
   EXPECT_EQ(m.Transact(session, 5, PutTransaction("k", "1"), 5), refused);
   EXPECT_EQ(ValueAt(m.machine, "k"), "absent");
@@ -170,7 +170,7 @@ TEST(SessionExpiryTest, ComesBeforeTheCommandOfTheSameEntry) {
   LoggedMachine m;
   const SessionId session = m.Open(Seconds(10));
   m.log.Pass(Seconds(10));
-  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(CommandError::kUnknownSession));
+  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(Reason::kUnknownSession));
   EXPECT_EQ(ValueAt(m.machine, "k"), "absent");
 }
 
@@ -181,7 +181,7 @@ TEST(SessionExpiryTest, MakesALateRetryAnError) {
   m.Transact(session, 1, PutTransaction("k", "1"));
   m.Transact(PutTransaction("k", "2"));
   m.log.Pass(Seconds(10));
-  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(CommandError::kUnknownSession));
+  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(Reason::kUnknownSession));
   EXPECT_EQ(ValueAt(m.machine, "k"), "2");
 }
 
@@ -241,7 +241,7 @@ TEST(SessionExpiryTest, TakesTimesToLiveThatNobodyMeans) {
 TEST(SessionBoundsTest, OpensNoMoreThanTheMaximum) {
   LoggedMachine m;
   for (std::size_t i = 0; i < kSessionsMax; ++i) m.Open(Seconds(10));
-  EXPECT_EQ(m.Apply(OpenSession{Seconds(10)}), Error(CommandError::kTooManySessions));
+  EXPECT_EQ(m.Apply(OpenSession{Seconds(10)}), Error(Reason::kTooManySessions));
   EXPECT_EQ(m.machine.session_count(), kSessionsMax);
   m.log.Pass(Seconds(10));
   m.Open(Seconds(10));
@@ -256,7 +256,7 @@ TEST(SessionBoundsTest, KeepsNoMoreRepliesThanTheMaximum) {
   }
   const std::uint64_t next = kUnacknowledgedRepliesMax + 1;
   EXPECT_EQ(m.Transact(session, next, PutTransaction("k", "lost")),
-            Error(CommandError::kTooManyUnacknowledged));
+            Error(Reason::kTooManyUnacknowledged));
   EXPECT_EQ(ValueAt(m.machine, "k"), std::to_string(kUnacknowledgedRepliesMax));
   EXPECT_TRUE(
       std::holds_alternative<TransactionResult>(m.Transact(session, 1, PutTransaction("k", "1"))))
@@ -275,7 +275,7 @@ TEST(SessionBoundsTest, KeepsNoMoreReplyBytesThanTheMaximum) {
   for (std::uint64_t i = 1; i <= 2; ++i) {
     EXPECT_TRUE(std::holds_alternative<TransactionResult>(m.Transact(session, i, read)));
   }
-  EXPECT_EQ(m.Transact(session, 3, read), Error(CommandError::kTooManyUnacknowledged));
+  EXPECT_EQ(m.Transact(session, 3, read), Error(Reason::kTooManyUnacknowledged));
   EXPECT_TRUE(std::holds_alternative<TransactionResult>(m.Transact(session, 3, read, 1)));
 }
 
@@ -304,7 +304,7 @@ TEST(SessionReadsTest, AreNotRememberedAndExecutedAgain) {
   m.Transact(PutTransaction("k", "2"));
   const auto again = std::get<TransactionResult>(m.Transact(session, 1, read));
   EXPECT_EQ(std::get<GetResult>(again.results[0]).found->value, "2");
-  EXPECT_EQ(m.Transact(session, 1, read, 1), Error(CommandError::kAcknowledged));
+  EXPECT_EQ(m.Transact(session, 1, read, 1), Error(Reason::kAcknowledged));
 }
 
 // Had the retry been executed, it would have written: its client was told that it has not.
@@ -332,8 +332,7 @@ TEST(ReplyBoundsTest, RefusesWhatWouldAnswerWithMoreThanTheMaximum) {
   Transaction deletes_first = ReadManyTimes("big", fits + 1);
   deletes_first.then.insert(deletes_first.then.begin(), Delete{"big"});
   for (const Transaction& refused : {ReadManyTimes("big", fits + 1), puts_first}) {
-    EXPECT_EQ(m.Apply(kv::Transact{SessionId(), 0, 0, refused}),
-              Error(CommandError::kReplyTooLarge));
+    EXPECT_EQ(m.Apply(kv::Transact{SessionId(), 0, 0, refused}), Error(Reason::kReplyTooLarge));
   }
   EXPECT_EQ(ValueAt(m.machine, "new"), "absent");
   EXPECT_EQ(m.Transact(deletes_first).results.size(), fits + 2) << "there is nothing to read then";
@@ -353,8 +352,7 @@ TEST(ReplyBoundsTest, CountsWhatIsReplacedAndWhatIsDeleted) {
     deletes.then.emplace_back(Delete{key});
   }
   for (const Transaction& refused : {replaces, deletes}) {
-    EXPECT_EQ(m.Apply(kv::Transact{SessionId(), 0, 0, refused}),
-              Error(CommandError::kReplyTooLarge));
+    EXPECT_EQ(m.Apply(kv::Transact{SessionId(), 0, 0, refused}), Error(Reason::kReplyTooLarge));
   }
   deletes.then.pop_back();
   EXPECT_EQ(m.Transact(deletes).results.size(), fits);
@@ -373,9 +371,9 @@ TEST(ReplyBoundsTest, AReplyThatCannotBeStoredWaitsForNewRules) {
   EXPECT_FALSE(m.machine.CanBeStored());
   m.SetRules(2);
   EXPECT_TRUE(m.machine.CanBeStored());
-  EXPECT_EQ(m.Transact(session, 1, read), Error(CommandError::kReplyForgotten));
+  EXPECT_EQ(m.Transact(session, 1, read), Error(Reason::kReplyForgotten));
   EXPECT_LT(m.machine.TakeDelta().added.back().content.size(), 100u);
-  EXPECT_EQ(m.Transact(session, 1, read, 1), Error(CommandError::kAcknowledged));
+  EXPECT_EQ(m.Transact(session, 1, read, 1), Error(Reason::kAcknowledged));
   EXPECT_EQ(ParseImage(m.machine.ToImage()).sessions[0].forgotten.size(), 0u);
 }
 
@@ -408,7 +406,7 @@ TEST(ReplyBoundsTest, KeepsTheLatestRepliesOfAllSessionsTogether) {
   // The first has to learn that it was done, and it is not done again.
   m.Transact(PutTransaction("0", "new"));
   EXPECT_EQ(m.Transact(sessions.front(), 1, DeleteTransaction("0")),
-            Error(CommandError::kReplyForgotten));
+            Error(Reason::kReplyForgotten));
   EXPECT_EQ(ValueAt(m.machine, "0"), "new");
   const CommandResult last =
       m.Transact(sessions.back(), 1, DeleteTransaction(std::to_string(kClients - 1)));
@@ -450,7 +448,7 @@ TEST(ReplyBoundsTest, ForgottenRepliesCountUntilTheyAreAcknowledged) {
   m.machine = *Machine::FromImage(BuildImageWithDigest(image));
   const std::uint64_t next = kUnacknowledgedRepliesMax + 1;
   EXPECT_EQ(m.Transact(session, next, PutTransaction("k", "1")),
-            Error(CommandError::kTooManyUnacknowledged));
+            Error(Reason::kTooManyUnacknowledged));
   EXPECT_TRUE(std::holds_alternative<TransactionResult>(
       m.Transact(session, next, PutTransaction("k", "1"), 1)));
 }
@@ -467,7 +465,7 @@ TEST(ReplyBoundsTest, TheFirstThatAClientWaitsForIsAlwaysTaken) {
                PutTransaction("big", std::string(kUnacknowledgedReplyBytesMax / 4, 'y')));
   }
   EXPECT_EQ(m.Transact(session, 6, PutTransaction("k", "6")),
-            Error(CommandError::kTooManyUnacknowledged));
+            Error(Reason::kTooManyUnacknowledged));
   EXPECT_TRUE(
       std::holds_alternative<TransactionResult>(m.Transact(session, 1, PutTransaction("k", "1"))));
   EXPECT_TRUE(std::holds_alternative<TransactionResult>(
@@ -483,12 +481,12 @@ TEST(SessionBoundsTest, ANewSessionTakesThePlaceOfOneThatNobodyNeeds) {
   m.Transact(idle, 1, PutTransaction("k", "2"));
   while (m.machine.session_count() < kSessionsMax) m.Open(Seconds(1000));
   // All of them may be about to write.
-  EXPECT_EQ(m.Apply(OpenSession{Seconds(1000)}), Error(CommandError::kTooManySessions));
+  EXPECT_EQ(m.Apply(OpenSession{Seconds(1000)}), Error(Reason::kTooManySessions));
   m.log.Pass(kUnwrittenSessionSpared);
   const SessionId fresh = m.Open(Seconds(1000));
   EXPECT_EQ(m.machine.session_count(), kSessionsMax - kSessionsEndedAtOnce + 1);
   EXPECT_EQ(m.Transact(SessionId{idle.value + 1}, 1, PutTransaction("k", "3")),
-            Error(CommandError::kUnknownSession))
+            Error(Reason::kUnknownSession))
       << "the first that has never written";
   EXPECT_TRUE(
       std::holds_alternative<TransactionResult>(m.Transact(fresh, 1, PutTransaction("k", "3"))));
@@ -512,13 +510,13 @@ TEST(SessionBoundsTest, AmongThoseThatHaveWrittenTheOneIdleForLongestMakesRoom) 
   }
   m.log.Pass(Duration{kIdleSessionSpared.ns - 1});
   m.Transact(sessions[0], 2, PutTransaction("k", "2"), 1);
-  EXPECT_EQ(m.Apply(OpenSession{Seconds(1000)}), Error(CommandError::kTooManySessions));
+  EXPECT_EQ(m.Apply(OpenSession{Seconds(1000)}), Error(Reason::kTooManySessions));
   m.log.Pass(Duration{1});
   m.Open(Seconds(1000));
   EXPECT_TRUE(std::holds_alternative<TransactionResult>(
       m.Transact(sessions[0], 3, PutTransaction("k", "3"), 2)));
   EXPECT_EQ(m.Transact(sessions[1], 2, PutTransaction("k", "4"), 1),
-            Error(CommandError::kUnknownSession));
+            Error(Reason::kUnknownSession));
 }
 
 // When sessions were last looked through for one that makes room is in no snapshot.
@@ -530,7 +528,7 @@ TEST(SessionBoundsTest, WhoMakesRoomIsTheSameOnANodeThatHasStartedAnew) {
     sessions.push_back(m.Open(Seconds(1000)));
     m.Transact(sessions.back(), 1, PutTransaction("k", "1"));
   }
-  ASSERT_EQ(m.Apply(OpenSession{Seconds(1000)}), Error(CommandError::kTooManySessions));
+  ASSERT_EQ(m.Apply(OpenSession{Seconds(1000)}), Error(Reason::kTooManySessions));
   m.Apply(CloseSession{sessions.back()});
   m.Open(Seconds(1000));
   std::optional<Machine> restarted = Machine::FromImage(m.machine.ToImage());
@@ -547,12 +545,12 @@ TEST(SessionBoundsTest, WhoMakesRoomIsTheSameOnANodeThatHasStartedAnew) {
 TEST(SessionClosingTest, EndsItAndWhatIsStillOnItsWay) {
   LoggedMachine m;
   const SessionId session = m.Open();
-  EXPECT_EQ(m.Apply(CloseSession{session}), Error(CommandError::kUndecodable))
+  EXPECT_EQ(m.Apply(CloseSession{session}), Error(Reason::kUndecodable))
       << "as members of the first release say";
   m.SetRules(2);
   EXPECT_EQ(m.Apply(CloseSession{session}), CommandResult(SessionClosed{true}));
   EXPECT_EQ(m.Apply(CloseSession{session}), CommandResult(SessionClosed{false}));
-  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(CommandError::kUnknownSession));
+  EXPECT_EQ(m.Transact(session, 1, PutTransaction("k", "1")), Error(Reason::kUnknownSession));
   EXPECT_EQ(m.machine.session_count(), 0u);
   EXPECT_EQ(m.machine.NextExpiry(), std::nullopt);
 }

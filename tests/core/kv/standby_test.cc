@@ -46,22 +46,22 @@ class StandbyTest : public testing::Test {
   }
 
   // Also restarts the machine from its checkpoints, so each test covers a crash after every entry.
-  std::optional<CommandError> Try(const Command& command) {
+  std::optional<Reason> Try(const Command& command) {
     const bool is_own = std::holds_alternative<StandbyCommand>(command) ||
                         std::holds_alternative<ExpireLeases>(command);
     const Bytes bytes = EncodeCommand(command, is_own ? Credentials::Member() : Credentials());
     const CommandResult result =
         m_.machine.Apply(m_.log.Next(raft::EntryKind::kCommand, std::string(bytes.view())))
-            .value_or(CommandError::kUndecodable);
+            .value_or(Reason::kUndecodable);
     Merge(m_.machine.TakeDelta(), &stored_);
     std::string reason;
     std::optional<Machine> restarted = Machine::FromImage(stored_, &reason);
     EXPECT_EQ(reason, "");
     m_.machine = std::move(restarted).value_or(Machine());
-    const auto* const error = std::get_if<CommandError>(&result);
+    const auto* const error = std::get_if<Reason>(&result);
     return error == nullptr ? std::nullopt : std::optional(*error);
   }
-  std::optional<CommandError> Try(Action action, std::string data, std::uint64_t number = 0) {
+  std::optional<Reason> Try(Action action, std::string data, std::uint64_t number = 0) {
     return Try(StandbyCommand{action, Term{1}, {}, number, std::move(data)});
   }
   std::string NextState(ClusterMode mode, std::uint64_t offset = 0) const {
@@ -70,10 +70,10 @@ class StandbyTest : public testing::Test {
   void Become(ClusterMode mode, std::uint64_t compact_to = 0) {
     ASSERT_EQ(Try(Action::kSetState, NextState(mode), compact_to), kDone);
   }
-  std::optional<CommandError> Copy(const std::vector<Change>& changes) {
+  std::optional<Reason> Copy(const std::vector<Change>& changes) {
     return Try(Action::kApply, Encode(changes));
   }
-  std::optional<CommandError> Write(const char* key) {
+  std::optional<Reason> Write(const char* key) {
     return Try(Transact{.transaction = PutTransaction(key, "v")});
   }
   KeyValue Get(const char* key) const { return m_.machine.Find(key).value_or(KeyValue()); }
@@ -82,7 +82,7 @@ class StandbyTest : public testing::Test {
     return m_.machine.FindLease({id}).value_or(LeaseInfo());
   }
 
-  static constexpr std::optional<CommandError> kDone = std::nullopt;
+  static constexpr std::optional<Reason> kDone = std::nullopt;
   LoggedMachine m_;
   Image stored_;
 };
@@ -113,11 +113,11 @@ TEST_F(StandbyTest, ARevisionThatDoesNotContinueTheHistoryChangesNothing) {
       {{3, "b", 1, 3}, {3, "b", 1, 3}},
   };
   for (const std::vector<Change>& changes : wrong) {
-    EXPECT_EQ(Copy(changes), CommandError::kStandbyMismatch);
+    EXPECT_EQ(Copy(changes), Reason::kStandbyMismatch);
     EXPECT_EQ(m_.machine.revision(), Revision{2});
     EXPECT_FALSE(Has("b"));
   }
-  EXPECT_EQ(Try(Action::kApply, "\xff"), CommandError::kStandbyMismatch);
+  EXPECT_EQ(Try(Action::kApply, "\xff"), Reason::kStandbyMismatch);
 }
 
 TEST_F(StandbyTest, FragmentsAppearTogether) {
@@ -125,7 +125,7 @@ TEST_F(StandbyTest, FragmentsAppearTogether) {
   ASSERT_EQ(Try(Action::kStage, Encode({{2, "a", 1, 2}})), kDone);
   ASSERT_EQ(Try(Action::kStage, Encode({{2, "b", 1, 2}}), 1), kDone);
   EXPECT_FALSE(Has("a"));
-  EXPECT_EQ(Try(Action::kApply, Encode({{2, "d", 1, 2}}), 3), CommandError::kStandbyOutdated);
+  EXPECT_EQ(Try(Action::kApply, Encode({{2, "d", 1, 2}}), 3), Reason::kStandbyOutdated);
   ASSERT_EQ(Try(Action::kApply, Encode({{2, "c", 1, 2}}), 2), kDone);
   EXPECT_EQ(m_.machine.key_count(), 3U);
   EXPECT_EQ(m_.machine.standby().staged_bytes(), 0U);
@@ -144,13 +144,13 @@ TEST_F(StandbyTest, ANewAttemptOrAPromotionDiscardsFragments) {
 TEST_F(StandbyTest, AnOutdatedCommandHasNoEffect) {
   const std::string first = NextState(ClusterMode::kFollowing);
   EXPECT_EQ(Try(StandbyCommand{Action::kSetState, Term{2}, {}, 0, first}),
-            CommandError::kStandbyOutdated);
+            Reason::kStandbyOutdated);
   EXPECT_EQ(Try(StandbyCommand{Action::kSetState, Term{1}, {5}, 0, first}),
-            CommandError::kStandbyOutdated);
+            Reason::kStandbyOutdated);
   ASSERT_EQ(Try(Action::kSetState, first), kDone);
   Become(ClusterMode::kActive);
-  EXPECT_EQ(Try(Action::kSetState, first), CommandError::kStandbyOutdated);
-  EXPECT_EQ(Copy({{2, "a", 1, 2}}), CommandError::kStandbyOutdated);
+  EXPECT_EQ(Try(Action::kSetState, first), Reason::kStandbyOutdated);
+  EXPECT_EQ(Copy({{2, "a", 1, 2}}), Reason::kStandbyOutdated);
   EXPECT_TRUE(m_.machine.standby().is_active());
 }
 
@@ -159,11 +159,11 @@ TEST_F(StandbyTest, OnlyAnActiveClusterAcceptsWrites) {
   for (const ClusterMode mode :
        {ClusterMode::kSeeding, ClusterMode::kFollowing, ClusterMode::kFenced}) {
     Become(mode);
-    EXPECT_EQ(Write("a"), CommandError::kNotActive);
+    EXPECT_EQ(Write("a"), Reason::kNotActive);
     for (const Command& command : std::vector<Command>{
              GrantLease{{8}, Seconds(5)}, RevokeLease{{7}}, RenewLease{{7}}, ExpireLeases{{{7}}},
              Compact{{1}}, AuthChange{AuthChange::Action::kAddUser, "alice"}}) {
-      EXPECT_EQ(Try(command), CommandError::kNotActive);
+      EXPECT_EQ(Try(command), Reason::kNotActive);
     }
   }
   Become(ClusterMode::kActive);
@@ -197,14 +197,14 @@ TEST_F(StandbyTest, ACorruptAlarmStopsExpiryAsInEtcd) {
   ASSERT_EQ(Try(SetAlarm{{NodeId{9}, Alarm::Type::kCorrupt}, true}), kDone);
   m_.log.Pass(Seconds(6));
   EXPECT_FALSE(m_.machine.LetsLeasesExpire());
-  EXPECT_EQ(Try(ExpireLeases{{{7}}}), CommandError::kCorruptAlarm);
+  EXPECT_EQ(Try(ExpireLeases{{{7}}}), Reason::kCorruptAlarm);
   EXPECT_EQ(Lease(7).lease, LeaseId{7});
 }
 
 TEST_F(StandbyTest, SeedingAgainReplacesKeysWhoseHistoryIsCompacted) {
   Become(ClusterMode::kFollowing);
   ASSERT_EQ(Copy({{2, "gone", 1, 2, 7}, {2, "changed", 1, 2}, {2, "kept", 1, 2}}), kDone);
-  EXPECT_EQ(Try(Action::kEraseKeys, EncodeKeys({"gone"})), CommandError::kStandbyOutdated);
+  EXPECT_EQ(Try(Action::kEraseKeys, EncodeKeys({"gone"})), Reason::kStandbyOutdated);
   Become(ClusterMode::kSeeding, 2);
   ASSERT_EQ(Try(Action::kEraseKeys, EncodeKeys({"gone"})), kDone);
   ASSERT_EQ(Copy({{9, "changed", 4, 2}}), kDone);
@@ -219,7 +219,7 @@ TEST_F(StandbyTest, SessionsOfTheSourceNameNoSessionHere) {
   const SessionId before = m_.Open();
   ASSERT_EQ(Try(Action::kSetState, NextState(ClusterMode::kFollowing, 1'000'000)), kDone);
   Become(ClusterMode::kActive);
-  EXPECT_EQ(Try(Transact{before, 1, 0, PutTransaction("a", "v")}), CommandError::kUnknownSession);
+  EXPECT_EQ(Try(Transact{before, 1, 0, PutTransaction("a", "v")}), Reason::kUnknownSession);
   const SessionId after = m_.Open();
   EXPECT_GT(after.value, 1'000'000U);
   EXPECT_EQ(Try(Transact{after, 1, 0, PutTransaction("a", "v")}), kDone);

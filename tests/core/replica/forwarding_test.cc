@@ -63,7 +63,7 @@ TEST_F(ForwardingTest, ALostCommandFailsAsUnknownBeforeItsDeadline) {
   replicas_.Run(config.disk_stall_timeout + config.election_timeout);
   EXPECT_FALSE(replicas_.HasReply(id));
   replicas_.Run(config.election_timeout * 2);
-  EXPECT_EQ(replicas_.RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(id), Reason::kTimedOut);
   EXPECT_EQ(replicas_.replica(follower_).node().leader(), NodeId{leader_});
 }
 
@@ -90,7 +90,7 @@ TEST_F(ForwardingTest, FollowersWithoutClientsGetNoMessageForAFrequentCommit) {
 
 TEST_F(ForwardingTest, WithoutForwardingTheRefusalNamesTheLeader) {
   const Refusal refusal = replicas_.CallForRefusal(follower_, PutCommand("k", "v"));
-  EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
+  EXPECT_EQ(refusal.reason, Reason::kNotLeader);
   EXPECT_EQ(refusal.leader, NodeId{leader_});
 }
 
@@ -121,7 +121,7 @@ TEST_F(ForwardingTest, AnEncodedCommandThatExceedsAnEntryIsRefused) {
       follower.node().now());
   replicas_.Run(Milliseconds(300));
   ASSERT_NE(replicas_.FindReply<Refusal>(id), nullptr);
-  EXPECT_EQ(replicas_.FindReply<Refusal>(id)->kind, RefusalKind::kInvalid);
+  EXPECT_EQ(replicas_.FindReply<Refusal>(id)->reason, Reason::kInvalid);
 }
 
 TEST_F(ForwardingTest, ACommandWaitsForALeader) {
@@ -130,7 +130,7 @@ TEST_F(ForwardingTest, ACommandWaitsForALeader) {
   replicas_.Run(Milliseconds(1500));
   const RequestId id = ForwardPut("k", Seconds(10));
   replicas_.Run(Seconds(5));
-  EXPECT_TRUE(ResultOf(id) != nullptr || replicas_.RefusalOf(id) == RefusalKind::kUnknown);
+  EXPECT_TRUE(ResultOf(id) != nullptr || replicas_.RefusalOf(id) == Reason::kTimedOut);
   const RequestId later = ForwardPut("l", Seconds(10));
   replicas_.Run(Seconds(1));
   EXPECT_NE(ResultOf(later), nullptr);
@@ -140,7 +140,7 @@ TEST_F(ForwardingTest, ALeaderChangeMakesTheOutcomeUnknown) {
   replicas_.Isolate(leader_);
   const RequestId id = ForwardPut("k", Seconds(30));
   replicas_.Run(Seconds(5));
-  EXPECT_EQ(replicas_.RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(id), Reason::kTimedOut);
 }
 
 TEST(FullLogTest, OwnAndForwardedWritesTakeTurns) {
@@ -224,7 +224,7 @@ TEST_F(ForwardingTest, CommandErrorsAreReturned) {
   const RequestId id = replicas_.Submit(follower_, kv::Compact{{99}}, Seconds(1), true);
   replicas_.Run(Milliseconds(300));
   EXPECT_EQ(std::get<kv::CommandResult>(replicas_.replies().at(id)),
-            kv::CommandResult(kv::CommandError::kFutureRevision));
+            kv::CommandResult(Reason::kFutureRevision));
 }
 
 }  // namespace

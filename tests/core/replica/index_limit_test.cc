@@ -88,7 +88,7 @@ TEST_F(FullIndexTest, ABurstOfWritesFillsTheIndexAndNoMore) {
     last = SubmitKeys(100);
   }
   cluster_.Run(Seconds(5));
-  EXPECT_EQ(cluster_.RefusalOf(last), RefusalKind::kNoSpace);
+  EXPECT_EQ(cluster_.RefusalOf(last), Reason::kNoSpace);
   EXPECT_TRUE(cluster_.StatusOf(leader_).short_of_space);
   EXPECT_LE(cluster_.StatusOf(follower_).index_bytes, kShare + kLimit / 32);
 }
@@ -167,7 +167,7 @@ TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsOtherCommandsPass) {
 
 TEST_F(FullIndexTest, OneTransactionCannotExceedTheLimit) {
   FillTo(kShare * 3 / 4);
-  EXPECT_EQ(cluster_.RefusalOf(SubmitKeys(2000)), RefusalKind::kNoSpace);
+  EXPECT_EQ(cluster_.RefusalOf(SubmitKeys(2000)), Reason::kNoSpace);
   EXPECT_TRUE(cluster_.Put(leader_, "a", "v").succeeded);
 }
 

@@ -100,8 +100,8 @@ TEST_F(KeepAliveTest, ADeposedLeaderRenewsNothing) {
   const RequestId renewal = Send(leader_, kv::RenewLease{kLease});
   const RequestId missing = Send(leader_, kv::RenewLease{LeaseId{8}});
   replicas_.Run(Seconds(8));
-  EXPECT_EQ(replicas_.RefusalOf(renewal), RefusalKind::kUnknown);
-  EXPECT_EQ(replicas_.RefusalOf(missing), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(renewal), Reason::kTimedOut);
+  EXPECT_EQ(replicas_.RefusalOf(missing), Reason::kTimedOut);
 }
 
 TEST_F(KeepAliveTest, AReadOfALeaseEndsWhenItsLeaderStepsDown) {
@@ -112,7 +112,7 @@ TEST_F(KeepAliveTest, AReadOfALeaseEndsWhenItsLeaderStepsDown) {
   const RequestId read = replicas_.Submit(leader_, Read{.keys = {}, .lease = kLease}, Seconds(7));
   replicas_.Submit(leader_, TransferLeadership{{follower_}});
   replicas_.Run(Milliseconds(100));
-  EXPECT_EQ(replicas_.RefusalOf(read), RefusalKind::kNotLeader);
+  EXPECT_EQ(replicas_.RefusalOf(read), Reason::kNotLeader);
 }
 
 TEST_F(KeepAliveTest, AReadOfALeaseSurvivesALostResponse) {

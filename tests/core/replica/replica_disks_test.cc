@@ -36,8 +36,8 @@ TEST_F(ShortOfSpaceTest, OnlyRequestsThatAddDataAreRefused) {
   for (const kv::Transaction& adds :
        {kv::PutTransaction("k", ""), kv::PutIfAbsentTransaction("k", "v"),
         kv::Transaction{.conditions = {}, .then = {}, .otherwise = {kv::Put{"k", "v"}}}}) {
-    EXPECT_EQ(replicas.CallForRefusal(1, kv::Transact{.transaction = adds}).kind,
-              RefusalKind::kNoSpace);
+    EXPECT_EQ(replicas.CallForRefusal(1, kv::Transact{.transaction = adds}).reason,
+              Reason::kNoSpace);
   }
   EXPECT_TRUE(std::holds_alternative<ReadResult>(replicas.Call(1, Read{{"k"}})));
   for (const decltype(Request::body)& body : {decltype(Request::body)(kv::OpenSession{Seconds(1)}),
@@ -47,7 +47,7 @@ TEST_F(ShortOfSpaceTest, OnlyRequestsThatAddDataAreRefused) {
   EXPECT_EQ(replicas.replica(1).machine().key_count(), 0U);
 
   replicas.SetFreeBytes(1, kReserve);  // not enough yet, because of the hysteresis
-  EXPECT_EQ(replicas.CallForRefusal(1, PutCommand("k", "v")).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(replicas.CallForRefusal(1, PutCommand("k", "v")).reason, Reason::kNoSpace);
   replicas.SetFreeBytes(1, kReserve * 17 / 16);
   replicas.Put(1, "k", "v");
 }
@@ -132,7 +132,7 @@ TEST_F(ShortOfSpaceTest, AFullQuotaRefusesPutsUntilKeysAreDeleted) {
     ASSERT_LT(++keys, 25);
   }
   EXPECT_GT(keys, 10);
-  EXPECT_EQ(std::get<Refusal>(put()).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(std::get<Refusal>(put()).reason, Reason::kNoSpace);
   for (int key = 0; key < keys; key += 2) {
     replicas.Call(1, Delete("k" + std::to_string(key)));
   }
@@ -166,7 +166,7 @@ TEST_F(ShortOfSpaceTest, ALeaderWithoutAReserveRespectsThoseOfFollowers) {
   replicas.SetFreeBytes(2, 0);
   replicas.SetFreeBytes(3, 0);
   replicas.Run(Seconds(1));
-  EXPECT_EQ(replicas.CallForRefusal(1, PutCommand("k", "w")).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(replicas.CallForRefusal(1, PutCommand("k", "w")).reason, Reason::kNoSpace);
 }
 
 TEST_F(ShortOfSpaceTest, LeadershipMovesAndPutsNeedAQuorumWithSpace) {
@@ -181,7 +181,7 @@ TEST_F(ShortOfSpaceTest, LeadershipMovesAndPutsNeedAQuorumWithSpace) {
   const std::uint64_t third = 6 - first - second;
   replicas.SetFreeBytes(third, 0);
   replicas.Run(Seconds(1));
-  EXPECT_EQ(replicas.CallForRefusal(second, PutCommand("k", "x")).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(replicas.CallForRefusal(second, PutCommand("k", "x")).reason, Reason::kNoSpace);
   EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.Call(second, Delete("k"))));
 
   replicas.SetFreeBytes(first, 10 * kReserve);
@@ -198,7 +198,7 @@ TEST_F(ShortOfSpaceTest, ALeaderThatReachesTheQuotaStays) {
   replicas.SetFreeBytes(leader, 1 << 30);  // the leader measures before the followers do
   replicas.Run(Seconds(5));
   EXPECT_EQ(replicas.replica(leader).node().current_term(), term);
-  EXPECT_EQ(replicas.CallForRefusal(leader, PutCommand("l", "v")).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(replicas.CallForRefusal(leader, PutCommand("l", "v")).reason, Reason::kNoSpace);
 }
 
 // Changes one value and recomputes the digest, so that no local check detects it.

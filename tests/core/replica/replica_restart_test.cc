@@ -47,7 +47,7 @@ class ReplayTest : public testing::Test {
 TEST_F(ReplayTest, ACrashedMemberServesNothingUntilALeaderHasSettledItsLog) {
   replicas_.Restart(node_);
   replicas_.Leader();
-  EXPECT_TRUE(replicas_.CallForRefusal(node_, LocalRead()).is_state_unconfirmed);
+  EXPECT_EQ(replicas_.CallForRefusal(node_, LocalRead()).reason, Reason::kStateUnconfirmed);
   EXPECT_TRUE(replicas_.StatusOf(node_).is_replaying);
   replicas_.Heal();
   replicas_.Run(Seconds(3));
@@ -79,7 +79,7 @@ TEST_F(ReplayTest, ACleanlyStoppedMemberServesItsAppliedState) {
 TEST_F(ReplayTest, AMemberThatIsBeingRebuiltServesNoEmptyState) {
   replicas_.files(node_) = {};
   replicas_.Restart(node_);
-  EXPECT_TRUE(replicas_.CallForRefusal(node_, LocalRead()).is_state_unconfirmed);
+  EXPECT_EQ(replicas_.CallForRefusal(node_, LocalRead()).reason, Reason::kStateUnconfirmed);
 }
 
 // Members 1 and 2 of three have just elected their first leader.

@@ -37,7 +37,7 @@ TEST(ReplicaTest, AFollowerNamesTheLeader) {
        {decltype(Request::body)(PutCommand("k", "v")),
         decltype(Request::body)(kv::OpenSession{Seconds(1)})}) {
     const Refusal refusal = replicas.CallForRefusal(follower, body);
-    EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
+    EXPECT_EQ(refusal.reason, Reason::kNotLeader);
     EXPECT_EQ(refusal.leader, NodeId{leader});
   }
 }
@@ -87,7 +87,7 @@ TEST(ReplicaTest, WhoAsksAgainToBeAddedWaitsForTheChangeThatIsUnderWay) {
   while (!replicas.replica(leader).node().committed_membership().membership.IsJoint()) {
     ASSERT_TRUE(replicas.DeliverNext());
   }
-  EXPECT_EQ(replicas.CallForRefusal(leader, again).kind, RefusalKind::kNotReady);
+  EXPECT_EQ(replicas.CallForRefusal(leader, again).reason, Reason::kNotReady);
   const auto changed = std::get<MembershipChanged>(replicas.Call(leader, again));
   EXPECT_EQ(changed.added, NodeId{member});
   EXPECT_FALSE(changed.membership.membership.IsJoint());
@@ -102,7 +102,7 @@ TEST(ReplicaTest, ALeaderThatIsToLeaveHandsLeadershipOverAndNamesWhoRemovesIt) {
   Replicas replicas(3);
   const std::uint64_t first = replicas.Leader();
   const Refusal refusal = replicas.CallForRefusal(first, RemovalOf(first));
-  EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
+  EXPECT_EQ(refusal.reason, Reason::kNotLeader);
   const std::uint64_t second = replicas.Leader();
   EXPECT_NE(second, first);
   EXPECT_EQ(refusal.leader.value, second);
@@ -190,7 +190,7 @@ TEST(ReplicaTest, AnOverwrittenWriteIsCertainlyNotDone) {
   EXPECT_EQ(replicas.replies().count(lost), 0u) << "it could still come true";
   replicas.Heal();
   replicas.Run(Seconds(2));
-  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(lost)).kind, RefusalKind::kDropped);
+  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(lost)).reason, Reason::kDropped);
 }
 
 TEST(ReplicaTest, WritesBeyondTheLogOfAnIdleNewLeaderAreDropped) {
@@ -206,7 +206,7 @@ TEST(ReplicaTest, WritesBeyondTheLogOfAnIdleNewLeaderAreDropped) {
   replicas.Run(Seconds(2));
   for (const RequestId id : lost) {
     ASSERT_EQ(replicas.replies().count(id), 1U);
-    EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).kind, RefusalKind::kDropped);
+    EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).reason, Reason::kDropped);
   }
 }
 
@@ -218,7 +218,7 @@ TEST(ReplicaTest, AWriteWhoseDeadlinePassesIsUnknown) {
   replicas.Run(Milliseconds(290));
   EXPECT_EQ(replicas.replies().count(id), 0u);
   replicas.Run(Milliseconds(20));
-  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).reason, Reason::kTimedOut);
   replicas.Heal();
   replicas.Run(Seconds(5));  // its entry comes true or not: it is not answered again
 }
@@ -230,7 +230,7 @@ TEST(ReplicaTest, AReadOnADeposedLeaderIsRefused) {
   replicas.Isolate(leader);
   const RequestId read = replicas.Submit(leader, Read{{"k"}}, Seconds(60));
   replicas.Run(Seconds(3));
-  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(read)).kind, RefusalKind::kNotLeader);
+  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(read)).reason, Reason::kNotLeader);
 }
 
 TEST(ReplicaTest, CheckpointsLetTheLogShrinkAndARestartBuildsOnThem) {
@@ -380,7 +380,7 @@ TEST(ReplicaTest, RequestsBeyondTheLimitsAreRefusedByName) {
   const kv::Summary before = replicas.replica(1).machine().summary();
   for (const Case& c : kCases) {
     const Refusal refusal = replicas.CallForRefusal(1, c.body);
-    EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
+    EXPECT_EQ(refusal.reason, Reason::kInvalid);
     EXPECT_EQ(refusal.text, c.text);
   }
   EXPECT_EQ(replicas.replica(1).machine().summary(), before);
@@ -480,9 +480,8 @@ TEST(LimitsTest, WhatTheyAllowWorks) {
   EXPECT_EQ(read.keys[0]->value.size(), limits.value_bytes_max);
   // One answer has a limit of its own.
   const Refusal refusal = replicas.CallForRefusal(leader, Read{std::vector<std::string>(18, "k")});
-  EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
+  EXPECT_EQ(refusal.reason, Reason::kResponseTooLarge);
   EXPECT_EQ(refusal.text, "the response would have 283115520 bytes; the limit is 268435456");
-  EXPECT_TRUE(refusal.is_response_too_large);
 }
 
 TEST(SessionsTest, CanBeListedAndClosed) {
@@ -499,7 +498,7 @@ TEST(SessionsTest, CanBeListedAndClosed) {
   }
   const auto answer = replicas.Call(leader, kv::CloseSession{opened.session});
   if (replicas.replica(leader).machine().rules() < 2) {
-    EXPECT_EQ(std::get<Refusal>(answer).kind, RefusalKind::kNotReady);
+    EXPECT_EQ(std::get<Refusal>(answer).reason, Reason::kNotReady);
     return;
   }
   EXPECT_EQ(std::get<kv::CommandResult>(answer), kv::CommandResult(kv::SessionClosed{true}));
@@ -513,7 +512,7 @@ TEST(ReplicaTest, MoreRequestsThanMayWaitAreRefused) {
   replicas.Submit(leader, PutCommand("a", "1"));
   replicas.Submit(leader, Read{{"a"}});
   const Refusal refusal = replicas.CallForRefusal(leader, PutCommand("a", "2"));
-  EXPECT_EQ(refusal.kind, RefusalKind::kOverloaded);
+  EXPECT_EQ(refusal.reason, Reason::kOverloaded);
 }
 
 TEST(ReplicaTest, AnIdleNodeHasNothingToDoUntilItsDeadline) {

@@ -214,9 +214,9 @@ class Replicas {
     return HasReply(id) ? std::get_if<Result>(&replies_.at(id)) : nullptr;
   }
   // Returns nullopt unless the request has been refused.
-  std::optional<RefusalKind> RefusalOf(RequestId id) const {
+  std::optional<Reason> RefusalOf(RequestId id) const {
     const auto* refusal = FindReply<Refusal>(id);
-    return refusal == nullptr ? std::nullopt : std::optional(refusal->kind);
+    return refusal == nullptr ? std::nullopt : std::optional(refusal->reason);
   }
 
   std::map<RequestId, decltype(Reply::result)>& replies() { return replies_; }

@@ -15,7 +15,7 @@ raft::Entry EntryAt(Index index, Term term) {
   return entry;
 }
 
-RefusalKind KindOf(const Reply& reply) { return std::get<Refusal>(reply.result).kind; }
+Reason ReasonOf(const Reply& reply) { return std::get<Refusal>(reply.result).reason; }
 
 TEST(RequestsTest, AnEntryCompletesItsRequestAndDropsThoseOfOtherTerms) {
   Requests requests;
@@ -25,7 +25,7 @@ TEST(RequestsTest, AnEntryCompletesItsRequestAndDropsThoseOfOtherTerms) {
   const std::vector<Reply> replies = requests.TakeReplies();
   ASSERT_EQ(replies.size(), 2u);
   EXPECT_EQ(replies[0].id, kFirst);
-  EXPECT_EQ(KindOf(replies[0]), RefusalKind::kDropped);
+  EXPECT_EQ(ReasonOf(replies[0]), Reason::kDropped);
   EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replies[1].result));
   EXPECT_EQ(requests.size(), 0u);
 }
@@ -40,7 +40,7 @@ TEST(RequestsTest, AnExpiredRequestGetsOneReply) {
   requests.EntryApplied(EntryAt(Index{3}, Term{1}), kv::CommandResult(kv::TransactionResult{}));
   const std::vector<Reply> replies = requests.TakeReplies();
   ASSERT_EQ(replies.size(), 1u);
-  EXPECT_EQ(KindOf(replies[0]), RefusalKind::kUnknown);
+  EXPECT_EQ(ReasonOf(replies[0]), Reason::kTimedOut);
 }
 
 TEST(RequestsTest, AMembershipChangeWaitsForTheFinalConfiguration) {
@@ -62,7 +62,7 @@ TEST(RequestsTest, EntriesCoveredByASnapshotHaveAnUnknownOutcome) {
   const std::vector<Reply> replies = requests.TakeReplies();
   ASSERT_EQ(replies.size(), 1u);
   EXPECT_EQ(replies[0].id, kFirst);
-  EXPECT_EQ(KindOf(replies[0]), RefusalKind::kUnknown);
+  EXPECT_EQ(ReasonOf(replies[0]), Reason::kTimedOut);
   EXPECT_TRUE(requests.IsPending(kSecond));
 }
 

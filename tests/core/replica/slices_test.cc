@@ -154,7 +154,7 @@ TEST_F(SlicesTest, AForwardReplyThatArrivesMidEntryGivesAnUnknownOutcome) {
   ASSERT_TRUE(cluster_.replica(follower).machine().is_applying());
   cluster_.network().push_back(late.front());
   Await(id);
-  EXPECT_EQ(cluster_.RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(cluster_.RefusalOf(id), Reason::kTimedOut);
 }
 
 TEST_F(SlicesTest, WritesAndShortReadsPassALongRead) {
@@ -212,7 +212,7 @@ TEST_F(SlicesTest, ACanceledReadStopsItsWork) {
   EXPECT_FALSE(leader().MayBeStuck(list));
   leader().Cancel(list, cluster_.now());
   EXPECT_EQ(Await(list), 1);
-  EXPECT_EQ(cluster_.RefusalOf(list), RefusalKind::kUnknown);
+  EXPECT_EQ(cluster_.RefusalOf(list), Reason::kTimedOut);
   EXPECT_EQ(leader().GetSizes().confirmed_reads, 0U);
 }
 
@@ -248,7 +248,7 @@ TEST_F(SlicesTest, AReadOfARevisionThatIsCompactedMeanwhileFails) {
   CompactAll();
   Await(list);
   EXPECT_EQ(std::get<kv::CommandResult>(cluster_.replies().at(list)),
-            kv::CommandResult(kv::CommandError::kCompacted));
+            kv::CommandResult(Reason::kCompacted));
 }
 
 TEST_F(SlicesTest, ACheckpointBeginsBetweenEntriesThatAllPause) {

@@ -65,7 +65,8 @@ TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
   }
   cluster_.Run(Seconds(6));
   EXPECT_LE(applied(follower_), before + 6);
-  EXPECT_TRUE(std::get<Refusal>(cluster_.Call(follower_, Read{.keys = {"c"}})).is_disk_stalled);
+  EXPECT_EQ(std::get<Refusal>(cluster_.Call(follower_, Read{.keys = {"c"}})).reason,
+            Reason::kDiskStalled);
   const auto status = [this] { return cluster_.StatusOf(follower_); };
   EXPECT_TRUE(status().is_disk_stalled && status().is_checkpoint_stalled);
   EXPECT_TRUE(cluster_.replica(follower_).GetStatus(Instant()).is_checkpoint_stalled)
@@ -96,7 +97,7 @@ TEST_F(SlowCheckpointTest, LeasesThatWaitedForACommitDoNotWaitForTheCheckpoint) 
 
 TEST_F(SlowCheckpointTest, TheOldestWriteIsRefusedBeyondTheLimit) {
   const std::vector<RequestId> puts = {ForwardPut(), ForwardPut(), ForwardPut()};
-  EXPECT_EQ(cluster_.RefusalOf(puts[0]), RefusalKind::kOverloaded);
+  EXPECT_EQ(cluster_.RefusalOf(puts[0]), Reason::kOverloaded);
   cluster_.FinishCheckpoints(leader_);
   cluster_.Run(Milliseconds(200));
   EXPECT_TRUE(HasSucceeded(puts[1]));

@@ -90,7 +90,7 @@ TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
         leader,
         Read{.keys = {}, .range = kv::Range{.keys = std::move(keys)}, .is_buffered = is_buffered});
     return !std::holds_alternative<ReadResult>(reply) &&
-           std::get<Refusal>(reply).is_response_too_large;
+           std::get<Refusal>(reply).reason == Reason::kResponseTooLarge;
   };
   EXPECT_FALSE(is_refused({"a", "b"}, false));
   EXPECT_TRUE(is_refused({"a", "b"}, true));
@@ -126,8 +126,8 @@ TEST_F(ValueLoadsTest, ARetryAfterItsSessionsCloseDoesNotJoinTheUnappliedEntry) 
   const RequestId retry = cluster_.Submit(leader_, put);
   cluster_.FinishLoads(leader_);
   cluster_.Run(Milliseconds(100));
-  EXPECT_EQ(std::get<kv::CommandError>(std::get<kv::CommandResult>(cluster_.replies().at(retry))),
-            kv::CommandError::kUnknownSession);
+  EXPECT_EQ(std::get<Reason>(std::get<kv::CommandResult>(cluster_.replies().at(retry))),
+            Reason::kUnknownSession);
 }
 
 TEST(ProposedCommandsTest, ARetryJoinsNoEntryOfAnEarlierTerm) {

@@ -52,7 +52,7 @@ TEST_F(WaitingForLeaderTest, OnlyReadsAndRenewalsSurviveTheLossOfTheLeader) {
   replicas_.Run(Seconds(5));
   EXPECT_TRUE(IsServed(renewal));
   EXPECT_TRUE(IsServed(read));
-  EXPECT_EQ(replicas_.RefusalOf(put), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(put), Reason::kTimedOut);
 }
 
 TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
@@ -61,7 +61,7 @@ TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
   replicas_.Run(Seconds(6));
   EXPECT_FALSE(replicas_.HasReply(read));
   replicas_.Run(Seconds(2));
-  EXPECT_EQ(replicas_.RefusalOf(read), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(read), Reason::kTimedOut);
   EXPECT_EQ(replicas_.replica(follower_).GetSizes().confirmed_reads, 0U);
 }
 

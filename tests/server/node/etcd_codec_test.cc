@@ -152,7 +152,7 @@ TEST_F(EtcdServiceTest, LimitsOnlyConsecutiveReadRetries) {
       if (++attempts % (refusals_per_read + 1) == 0) {
         return ReadResult();
       }
-      return Refusal{.kind = RefusalKind::kNotLeader};
+      return Refusal{.reason = Reason::kNotLeader};
     };
     std::function<void()> next;
     MultiStepCalls calls(&node_, [&next](std::function<void()> step) { next = std::move(step); });
@@ -185,7 +185,7 @@ TEST_F(EtcdServiceTest, FullPasswordQueueRefusesTheHostWithTheMostSlots) {
 TEST_F(EtcdServiceTest, InvalidMembershipChangeReportsItsCause) {
   dispatcher_.status.id = dispatcher_.status.leader = NodeId{1};
   dispatcher_.status.membership.membership.members[{1}].voter = true;
-  dispatcher_.reply = [] { return Refusal{.kind = RefusalKind::kInvalid, .text = "the cause"}; };
+  dispatcher_.reply = [] { return Refusal{.reason = Reason::kInvalid, .text = "the cause"}; };
   const auto error_of = [this](const raft::MembershipChange& change) {
     MemberChange::Outcome outcome;
     MemberChanges changes(&node_);

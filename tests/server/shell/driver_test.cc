@@ -20,14 +20,9 @@ namespace {
 
 bool Done(const ReplyResult& result) { return std::holds_alternative<kv::CommandResult>(result); }
 
-bool Is(const ReplyResult& result, Unserved why) {
-  const auto* unserved = std::get_if<Unserved>(&result);
-  return unserved != nullptr && *unserved == why;
-}
-
-bool Is(const ReplyResult& result, RefusalKind kind) {
+bool Is(const ReplyResult& result, Reason kind) {
   const auto* refusal = std::get_if<Refusal>(&result);
-  return refusal != nullptr && refusal->kind == kind;
+  return refusal != nullptr && refusal->reason == kind;
 }
 
 bool Ready(const std::future<ReplyResult>& answer, std::chrono::milliseconds limit) {
@@ -347,7 +342,7 @@ TEST(DriverTest, RequestsBeyondTheQueueAreRefusedAtOnce) {
   }
   std::future<ReplyResult> refused = Ask(*node.driver, PutRequest("a", "1"));
   ASSERT_TRUE(Ready(refused, std::chrono::milliseconds(0)));
-  EXPECT_TRUE(Is(refused.get(), Unserved::kQueueFull));
+  EXPECT_TRUE(Is(refused.get(), Reason::kQueueFull));
   EXPECT_EQ(node.driver->queues().refused, 1u);
   gate.Open();
   for (std::future<ReplyResult>& answer : accepted) {
@@ -366,7 +361,7 @@ TEST(DriverTest, ATransactionThatTheCallerEncodesIsStillChecked) {
   EXPECT_EQ(std::get<ReadResult>(Ask(*node.driver, GetRequest("a")).get()).keys.at(0).value().value,
             compressible);
   const std::string long_key(Limits().key_bytes_max + 1, 'k');
-  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest(long_key, "1")).get(), RefusalKind::kInvalid));
+  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest(long_key, "1")).get(), Reason::kInvalid));
 }
 
 TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
@@ -381,7 +376,7 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
   std::future<ReplyResult> refused = Ask(*node.driver, PutRequest("a", "1"));
   ASSERT_TRUE(Ready(refused, std::chrono::milliseconds(0)));
   const ReplyResult refusal = refused.get();
-  ASSERT_TRUE(Is(refusal, RefusalKind::kOverloaded));
+  ASSERT_TRUE(Is(refusal, Reason::kOverloaded));
   EXPECT_EQ(std::get<Refusal>(refusal).text,
             "too many queued requests: 2001 bytes are queued, and the limit is 1000");
   EXPECT_EQ(node.driver->queues().request_bytes, 2001u);
@@ -476,7 +471,7 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   // This client's next command waits, but not beyond its deadline.
   std::future<ReplyResult> command = Ask(*node.driver, PutRequest("a", "1"));
   EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "2"), Driver::Now() + Milliseconds(50)).get(),
-                 Unserved::kQueueFull));
+                 Reason::kQueueFull));
   EXPECT_FALSE(Ready(command, std::chrono::milliseconds(0)));
   EXPECT_TRUE(Done(node.driver->Execute(
       {.body = PutRequest("b", "1"), .deadline = Instant::Never(), .client = 3})));
@@ -526,8 +521,8 @@ TEST(DriverTest, AFailedDiskEndsTheNode) {
   node.WaitUntilItLeads();
   broken = true;
   std::future<ReplyResult> under_way = Ask(*node.driver, PutRequest("a", "1"));
-  EXPECT_TRUE(Is(under_way.get(), Unserved::kOutcomeUnknown));
-  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "1")).get(), Unserved::kStopping));
+  EXPECT_TRUE(Is(under_way.get(), Reason::kStoppedInFlight));
+  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "1")).get(), Reason::kStopping));
   EXPECT_FALSE(node.driver->GetStatusNow(Seconds(30)).has_value());
   EXPECT_FALSE(node.driver->Stop(Seconds(30)));
   // Told by another thread than the one that answers requests.
@@ -552,7 +547,7 @@ TEST(DriverTest, ADiskWithoutRoomIsStillRead) {
   node.WaitUntilItLeads();
   const auto is_refused = [&] {
     node.driver->PollDiskSpace(Driver::Execution::kEnqueueOnly);
-    return Is(Ask(*node.driver, PutRequest("a", "1")).get(), RefusalKind::kNoSpace);
+    return Is(Ask(*node.driver, PutRequest("a", "1")).get(), Reason::kNoSpace);
   };
   EXPECT_FALSE(is_refused());
   free_bytes = 999;
@@ -583,8 +578,8 @@ TEST(DriverTest, AStopAnswersWhatIsUnderWay) {
   });
   EXPECT_FALSE(node.driver->Stop(Milliseconds(100)));
   opener.join();
-  EXPECT_TRUE(Is(stuck.get(), Unserved::kOutcomeUnknown));
-  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "1")).get(), Unserved::kStopping));
+  EXPECT_TRUE(Is(stuck.get(), Reason::kStoppedInFlight));
+  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "1")).get(), Reason::kStopping));
 }
 
 TEST(DriverTest, TheSenderIsToldTheMembershipWhenItChanges) {
@@ -654,7 +649,7 @@ TEST(LocalClusterTest, AFollowerSaysWhoLeads) {
     return status && status->leader.value == static_cast<std::uint64_t>(leader);
   }));
   const ReplyResult result = Ask(cluster.driver(follower), PutRequest("a", "1")).get();
-  ASSERT_TRUE(Is(result, RefusalKind::kNotLeader));
+  ASSERT_TRUE(Is(result, Reason::kNotLeader));
   EXPECT_EQ(std::get<Refusal>(result).leader.value, static_cast<std::uint64_t>(leader));
 }
 
@@ -671,7 +666,7 @@ TEST(LocalClusterTest, ALeaderThatIsCutOffIsReplacedAndLosesNothingAcknowledged)
   EXPECT_NE(new_leader, old_leader);
   EXPECT_TRUE(Done(Ask(cluster.driver(new_leader), PutRequest("b", "after")).get()));
   const ReplyResult fate = lost.get();
-  EXPECT_TRUE(Is(fate, RefusalKind::kUnknown) || Is(fate, RefusalKind::kNotLeader));
+  EXPECT_TRUE(Is(fate, Reason::kTimedOut) || Is(fate, Reason::kNotLeader));
   cluster.network().Heal();
   EXPECT_TRUE(cluster.Agree());
   EXPECT_EQ(cluster.Get("a"), "before");

@@ -134,7 +134,7 @@ TEST_F(CheckersTest, FindsAReadOfUncommittedState) {
 TEST_F(CheckersTest, FindsAReadThatIsRefusedAsCompactedWithoutACompaction) {
   EXPECT_VERDICT(
       Respond(leader_, Read{.keys = {}, .range = kv::Range{.keys = {"k"}, .revision = {2}}},
-              kv::CommandResult(kv::CommandError::kCompacted)),
+              kv::CommandResult(Reason::kCompacted)),
       "refusal-reason: ");
 }
 
@@ -147,7 +147,7 @@ TEST_F(CheckersTest, FindsTheResultOfACommandThatWasNotCommitted) {
 
 TEST_F(CheckersTest, FindsARefusalWithoutAReason) {
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}},
-                         Refusal{.kind = RefusalKind::kOverloaded, .text = "busy"}),
+                         Refusal{.reason = Reason::kOverloaded, .text = "busy"}),
                  "refusal-reason: ");
 }
 
@@ -156,9 +156,8 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
                     .deadline = Instant::Never(),
                     .body = kv::Transact{.transaction = kv::PutTransaction("x", "v")},
                     .forwards = true};
-  for (const RefusalKind kind :
-       {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotReady,
-        RefusalKind::kDropped, RefusalKind::kUnknown}) {
+  for (const Reason kind : {Reason::kOverloaded, Reason::kNoSpace, Reason::kNotReady,
+                            Reason::kDropped, Reason::kTimedOut}) {
     Inject(follower_, &NodeListener::RequestArrives, put);
     Inject(follower_, &NodeListener::BeforeInput, world_.node(follower_).LocalTime());
     EXPECT_VERDICT(Inject(follower_, &NodeListener::Responds,
@@ -169,8 +168,7 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
 
 TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
   const Bytes put = kv::EncodeCommand(kv::Transact{.transaction = kv::PutTransaction("x", "v")});
-  for (const RefusalKind kind :
-       {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotLeader}) {
+  for (const Reason kind : {Reason::kOverloaded, Reason::kNoSpace, Reason::kNotLeader}) {
     Inject(leader_, &NodeListener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
     const raft::ForwardReply refusal{
         .number = 1, .refusal = static_cast<std::uint8_t>(kind), .text = "no"};

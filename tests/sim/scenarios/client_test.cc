@@ -100,7 +100,7 @@ TEST(ClientTest, FollowerNamesTheLeader) {
   cluster.RunUntilQuiet();
   const NodeId follower = cluster.OtherThan({leader});
   const RequestId put = cluster.ProposePut(follower, "x", "1");
-  EXPECT_EQ(cluster.RefusalOf(put), RefusalKind::kNotLeader);
+  EXPECT_EQ(cluster.RefusalOf(put), Reason::kNotLeader);
   EXPECT_EQ(std::get<Refusal>(cluster.Await(put).result).leader, leader);
 }
 

@@ -178,15 +178,14 @@ void Cluster::SlowDisk(NodeId node, Duration by) {
 
 RequestId Cluster::Submit(NodeId node, decltype(Request::body) body, Duration patience) {
   last_request_ = last_request_.Next();
-  const auto record = [this, id = last_request_](auto result) {
-    if constexpr (!std::is_same_v<decltype(result), server::Unserved>) {
-      replies_.emplace(id, Reply{.id = id, .result = std::move(result)});
-    }
-  };
   world_.node(node).services().context().dispatcher->Submit(
       std::move(body), {}, world_.node(node).LocalTime() + patience,
-      [record](server::ReplyResult result, const MemoryHold&) {
-        std::visit(record, std::move(result));
+      [this, id = last_request_](server::ReplyResult result, const MemoryHold&) {
+        // The node's own refusals have no text, and count as no reply.
+        if (const auto* refusal = std::get_if<Refusal>(&result);
+            refusal == nullptr || !refusal->text.empty()) {
+          replies_.emplace(id, Reply{.id = id, .result = std::move(result)});
+        }
       });
   RunFor(sim::ServiceLimits().thread_switch);
   return last_request_;
@@ -239,9 +238,9 @@ const ReadResult* Cluster::ReadOf(RequestId request) {
   return std::get_if<ReadResult>(&Await(request).result);
 }
 
-std::optional<RefusalKind> Cluster::RefusalOf(RequestId request) {
+std::optional<Reason> Cluster::RefusalOf(RequestId request) {
   const auto* refusal = std::get_if<Refusal>(&Await(request).result);
-  return refusal == nullptr ? std::nullopt : std::optional<RefusalKind>(refusal->kind);
+  return refusal == nullptr ? std::nullopt : std::optional<Reason>(refusal->reason);
 }
 
 std::optional<kv::KeyValue> Cluster::KeyValueAt(NodeId node, const std::string& key) {

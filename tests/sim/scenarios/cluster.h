@@ -84,7 +84,7 @@ class Cluster {
   const Reply& Await(RequestId request);
   const kv::TransactionResult* ResultOf(RequestId request);
   const ReadResult* ReadOf(RequestId request);
-  std::optional<RefusalKind> RefusalOf(RequestId request);
+  std::optional<Reason> RefusalOf(RequestId request);
 
   // What this node has applied; nullopt if the key is absent.
   std::optional<std::string> ValueAt(NodeId node, const std::string& key);

@@ -34,7 +34,7 @@ void Delete(Cluster& cluster, const std::string& key) {
     if (cluster.ResultOf(request) != nullptr) {
       return;
     }
-    ASSERT_NE(cluster.RefusalOf(request), RefusalKind::kNoSpace);
+    ASSERT_NE(cluster.RefusalOf(request), Reason::kNoSpace);
     cluster.RunFor(cluster.election_timeout());
   }
   FAIL() << key << " cannot be deleted";
@@ -61,7 +61,7 @@ TEST(FullDiskTest, AClusterIsFilledAndEmptiedAgain) {
       const RequestId put =
           cluster.ProposePut(cluster.ElectLeader(), "k" + std::to_string(stored), value);
       if (const auto refusal = cluster.RefusalOf(put)) {
-        if (*refusal == RefusalKind::kNoSpace) {
+        if (*refusal == Reason::kNoSpace) {
           break;
         }
         cluster.RunFor(cluster.election_timeout());  // leadership is handed over

@@ -20,7 +20,7 @@ TEST(PartitionTest, DeposedLeaderDropsItsUncommittedTail) {
   for (const NodeId node : cluster.nodes()) {
     EXPECT_EQ(cluster.ValueAt(node, "x"), "kept");
   }
-  EXPECT_EQ(cluster.RefusalOf(lost), RefusalKind::kDropped) << "it is certain that it was lost";
+  EXPECT_EQ(cluster.RefusalOf(lost), Reason::kDropped) << "it is certain that it was lost";
   EXPECT_EQ(cluster.Reached(sim::Probe::kLogTruncated), 1u);
 }
 

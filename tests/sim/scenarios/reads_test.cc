@@ -60,11 +60,11 @@ TEST(ReadsTest, ANodeWithoutALeaderServesSerializableReadsOnly) {
   const RequestId waits = cluster.StartRead(away, "x");
   cluster.Put("x", "new");
   cluster.RunFor(cluster.election_timeout() * 3);
-  EXPECT_EQ(cluster.RefusalOf(waits), RefusalKind::kNotLeader);
-  EXPECT_EQ(cluster.RefusalOf(cluster.StartRead(away, "x")), RefusalKind::kNotLeader);
+  EXPECT_EQ(cluster.RefusalOf(waits), Reason::kNotLeader);
+  EXPECT_EQ(cluster.RefusalOf(cluster.StartRead(away, "x")), Reason::kNotLeader);
   EXPECT_EQ(cluster.RefusalOf(
                 cluster.StartRead(away, ReadOf(Consistency::kBoundedStaleness, Seconds(1)))),
-            RefusalKind::kNotLeader);
+            Reason::kNotLeader);
   EXPECT_EQ(ValueOf(cluster.ReadOf(cluster.StartRead(away, ReadOf(Consistency::kSerializable)))),
             "old");
 }
@@ -83,7 +83,7 @@ TEST(ReadsTest, BoundedStalenessLastsAsLongAsItsBound) {
   cluster.RunFor(Seconds(9));
   EXPECT_EQ(ValueOf(cluster.ReadOf(cluster.StartRead(away, bounded))), "old");
   cluster.RunFor(Seconds(1));
-  EXPECT_EQ(cluster.RefusalOf(cluster.StartRead(away, bounded)), RefusalKind::kNotLeader);
+  EXPECT_EQ(cluster.RefusalOf(cluster.StartRead(away, bounded)), Reason::kNotLeader);
 }
 
 // The node thinks that less time has passed than has.

@@ -33,13 +33,13 @@ class KeptRepliesTest : public testing::Test {
     const bool opened = sessions_.Open(id, {.time_to_live = time_to_live}, now_);
     const kv::CommandResult modeled = oracle_.Open(id, {.time_to_live = time_to_live});
     EXPECT_EQ(modeled, opened ? kv::CommandResult(kv::SessionOpened{id})
-                              : kv::CommandResult(kv::CommandError::kTooManySessions));
+                              : kv::CommandResult(Reason::kTooManySessions));
     return opened ? std::optional<SessionId>(id) : std::nullopt;
   }
 
   // Executes a command, if it is admitted, and saves a reply that holds `value`. Returns the error, if any.
-  std::optional<kv::CommandError> Submit(SessionId session, std::uint64_t sequence,
-                                         std::uint64_t acknowledged, const Bytes& value) {
+  std::optional<Reason> Submit(SessionId session, std::uint64_t sequence,
+                               std::uint64_t acknowledged, const Bytes& value) {
     const kv::Transact command{.session = session,
                                .sequence = sequence,
                                .acknowledged = acknowledged,
@@ -49,8 +49,8 @@ class KeptRepliesTest : public testing::Test {
     EXPECT_EQ(oracle_.Admit(command), response)
         << "session " << session.value << ", sequence " << sequence;
     if (response.has_value()) {
-      const auto* error = std::get_if<kv::CommandError>(&*response);
-      return error == nullptr ? std::nullopt : std::optional<kv::CommandError>(*error);
+      const auto* error = std::get_if<Reason>(&*response);
+      return error == nullptr ? std::nullopt : std::optional<Reason>(*error);
     }
     kv::TransactionResult result{.succeeded = true, .revision = {++last_revision_}, .results = {}};
     result.results.emplace_back(kv::PutResult{kv::KeyValue{.key = "k", .value = value}});
@@ -71,10 +71,10 @@ TEST_F(KeptRepliesTest, LimitsUnacknowledgedRepliesPerSession) {
   for (std::uint64_t sequence = 1; sequence <= 1024; ++sequence) {
     ASSERT_EQ(Submit(session, sequence, 0, {}), std::nullopt);
   }
-  EXPECT_EQ(Submit(session, 1025, 0, {}), kv::CommandError::kTooManyUnacknowledged);
+  EXPECT_EQ(Submit(session, 1025, 0, {}), Reason::kTooManyUnacknowledged);
   EXPECT_EQ(Submit(session, 7, 0, {}), std::nullopt) << "its reply is kept";
   EXPECT_EQ(Submit(session, 1025, 1, {}), std::nullopt);
-  EXPECT_EQ(Submit(session, 1, 0, {}), kv::CommandError::kAcknowledged);
+  EXPECT_EQ(Submit(session, 1, 0, {}), Reason::kAcknowledged);
 }
 
 TEST_F(KeptRepliesTest, LimitsReplyBytesPerSession) {
@@ -83,7 +83,7 @@ TEST_F(KeptRepliesTest, LimitsReplyBytesPerSession) {
   for (std::uint64_t sequence = 1; sequence <= 4; ++sequence) {
     ASSERT_EQ(Submit(session, sequence, 0, large), std::nullopt);
   }
-  EXPECT_EQ(Submit(session, 5, 0, {}), kv::CommandError::kTooManyUnacknowledged);
+  EXPECT_EQ(Submit(session, 5, 0, {}), Reason::kTooManyUnacknowledged);
   EXPECT_EQ(Submit(session, 5, 1, {}), std::nullopt);
 }
 
@@ -96,7 +96,7 @@ TEST_F(KeptRepliesTest, EvictsRepliesOfIdleSessionsFirst) {
     Advance(Milliseconds(1));
     ASSERT_EQ(Submit(sessions.back(), 1, 0, large), std::nullopt);
   }
-  EXPECT_EQ(Submit(sessions.front(), 1, 0, large), kv::CommandError::kReplyForgotten);
+  EXPECT_EQ(Submit(sessions.front(), 1, 0, large), Reason::kReplyForgotten);
   EXPECT_EQ(Submit(sessions.back(), 1, 0, large), std::nullopt);
 }
 
@@ -111,7 +111,7 @@ TEST_F(KeptRepliesTest, EvictsUnusedSessionsAtTheLimit) {
   EXPECT_EQ(Open(), std::nullopt);
   Advance(Seconds(2));
   EXPECT_NE(Open(), std::nullopt);
-  EXPECT_EQ(Submit(unwritten, 1, 0, {}), kv::CommandError::kUnknownSession);
+  EXPECT_EQ(Submit(unwritten, 1, 0, {}), Reason::kUnknownSession);
   EXPECT_EQ(Submit(written, 2, 1, {}), std::nullopt);
 }
 

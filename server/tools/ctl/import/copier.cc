@@ -110,8 +110,7 @@ class Copier {
   }
 
   bool NoLeaseExpired() {
-    return !leases_.TakeExpired() ||
-           Succeeded(net::FromCommandError(kv::CommandError::kLeaseNotFound));
+    return !leases_.TakeExpired() || Succeeded(net::FromCommandError(Reason::kLeaseNotFound));
   }
 
   bool Begin() {
