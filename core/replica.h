@@ -107,7 +107,7 @@ struct ReplicaConfig {
   std::uint64_t history_revisions = 0;
   Duration history_revisions_interval = Seconds(60);
 
-  // The memory of the whole node (core/memory/ledger.h). The limits above are caps within it. 0: no limit.
+  // The memory of the whole node (core/admission/ledger.h). The limits above are caps within it. 0: no limit.
   std::uint64_t memory_bytes_max = 0;
 };
 

@@ -15,7 +15,7 @@
 #include <map>
 #include <optional>
 
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "core/types.h"
 
 namespace lockstep {

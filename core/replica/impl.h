@@ -12,10 +12,10 @@
 #include <variant>
 #include <vector>
 
+#include "core/admission/ledger.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/revision_skip.h"
 #include "core/leases/lease_authority.h"
-#include "core/memory/ledger.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
@@ -299,6 +299,7 @@ class Replica::Impl {
     kv::ClusterMode mode = kv::ClusterMode::kActive;
   };
 
+  const Budget& budget() const { return memory_.budget(); }
   Index applied() const { return machine_.applied_index(); }
   // The last entry that has started to apply. No request can begin to wait for it or an earlier entry, because results
   // are built only if a request was waiting at the start.
@@ -319,7 +320,7 @@ class Replica::Impl {
   std::uint64_t FragmentedBytes() const {
     const std::uint64_t bytes =
         memory_.has_limit() ? machine_.store().history().fragmented_bytes() : 0;
-    return bytes - std::min(bytes, config_.memory_bytes_max / 32);
+    return bytes - std::min(bytes, budget().fragmentation);
   }
 
   // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
@@ -358,25 +359,20 @@ class Replica::Impl {
   std::uint64_t CacheBytesMax() const;
   // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
   std::uint64_t CopiedBytesMax() const {
-    return config_.memory_bytes_max == 0
-               ? kv::kUnlimited
-               : std::max(config_.memory_bytes_max / 32, config_.limits.request_bytes_max);
+    return std::max(budget().copied_values, config_.limits.request_bytes_max);
   }
 
-  // As the rows for the next checkpoint grow, it first becomes due, then writes wait, and then applying does.
-  bool RowsExceed(std::uint64_t part_of_memory) const {
-    return config_.memory_bytes_max != 0 &&
-           checkpoints_.row_bytes() > config_.memory_bytes_max / part_of_memory;
-  }
+  bool RowsExceed(std::uint64_t bytes) const { return checkpoints_.row_bytes() > bytes; }
   bool AwaitsCheckpoint() const {
     // The log of a follower that is catching up may leave no room for more rows than make a checkpoint due.
-    const bool has_many_rows = RowsExceed(AreBuffersFull() ? 64 : 16);
+    const bool has_many_rows = RowsExceed(AreBuffersFull() ? budget().rows_until_checkpoint
+                                                           : budget().rows_until_applying_waits);
     return (checkpoints_.copied_bytes() > CopiedBytesMax() || has_many_rows) &&
            !machine_.is_applying() && machine_.CanBeStored();
   }
   bool HasBacklog() const {
     return checkpoints_.backlog_bytes() > config_.backlog_bytes_max ||
-           (RowsExceed(24) && checkpoints_.is_in_flight());
+           (RowsExceed(budget().rows_until_writes_wait) && checkpoints_.is_in_flight());
   }
   bool HoldsWrites() const { return HasBacklog() || is_paced_; }  // at the limit, or near it
 

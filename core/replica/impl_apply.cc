@@ -34,9 +34,9 @@ void Replica::Impl::ProcessAfterInput() {
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   ResumeConfirmed();
   commit_notice_.SendIfDue(node_);
-  if (std::optional<Checkpoint> checkpoint =
-          checkpoints_.Begin(machine_, reserve_.disk_is_short() || RowsExceed(64) ||
-                                           AwaitsCheckpoint() || MustUnload())) {
+  if (std::optional<Checkpoint> checkpoint = checkpoints_.Begin(
+          machine_, reserve_.disk_is_short() || RowsExceed(budget().rows_until_checkpoint) ||
+                        AwaitsCheckpoint() || MustUnload())) {
     pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
     effects_.state_writes.emplace_back(*std::move(checkpoint));
   }
@@ -86,9 +86,9 @@ void Replica::Impl::CompactIfDue(bool lacks_space) {
 }
 
 void Replica::Impl::EvictSessionsIfDue() {
-  const std::uint64_t bytes_max = config_.memory_bytes_max / 16;
-  if (bytes_max == 0 || machine_.session_reply_bytes() <= bytes_max ||
-      node_.role() != raft::Role::kLeader || applied() < last_eviction_) {
+  const std::uint64_t bytes_max = budget().saved_responses;
+  if (machine_.session_reply_bytes() <= bytes_max || node_.role() != raft::Role::kLeader ||
+      applied() < last_eviction_) {
     return;
   }
   std::size_t closed = 0;

@@ -63,9 +63,7 @@ void Replica::Impl::MeasureSpace(DiskSpace space, Instant now) {
 }
 
 bool Replica::Impl::PutsOutrunApplying() {
-  constexpr std::uint64_t kGrowthMax = 16 << 20;  // about 60,000 short keys
-  return growth_.PendingOfOwnTerm(node_, applied()) >
-         std::min(kGrowthMax, config_.memory_bytes_max / 8);
+  return growth_.PendingOfOwnTerm(node_, applied()) > budget().pending_growth;
 }
 
 Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
@@ -85,7 +83,7 @@ Replica::Impl::Fit Replica::Impl::FitsIndex(std::uint64_t bytes) {
     return Fit::kNo;
   }
   // One command may cross the limit a little, or the index would never count as full.
-  return std::min(used, max) + bytes <= max + config_.memory_bytes_max / 32 ? Fit::kYes : Fit::kNo;
+  return std::min(used, max) + bytes <= max + budget().index_overshoot ? Fit::kYes : Fit::kNo;
 }
 
 bool Replica::Impl::EraseHistory() {
@@ -122,18 +120,17 @@ std::uint64_t Replica::Impl::BufferBytes() const {
 }
 
 std::uint64_t Replica::Impl::CacheBytesMax() const {
-  const std::uint64_t limit = config_.memory_bytes_max;
-  if (limit == 0) {
+  if (!memory_.has_limit()) {
     return config_.cache_bytes;
   }
   if (checkpoints_.is_installing()) {
     return 0;
   }
   // The cache may borrow half of what the data leaves unused.
-  const std::uint64_t share = MemoryLedger::DataShareOf(limit);
+  const std::uint64_t share = budget().data;
   const std::uint64_t unused = share - std::min(share, data_memory_.bytes());
   const std::uint64_t minimum = memory_.Minimum(MemoryAccount::kRaft);
-  const std::uint64_t own = std::min(limit / 16, minimum - std::min(minimum, BufferBytes()));
+  const std::uint64_t own = std::min(budget().cache, minimum - std::min(minimum, BufferBytes()));
   // It is also the first to give way.
   return std::min(config_.cache_bytes,
                   memory_.is_short() ? own - std::min(own, memory_.Excess()) : own + unused / 2);

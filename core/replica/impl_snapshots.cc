@@ -46,8 +46,7 @@ std::uint64_t Replica::Impl::BytesOfBothIndexes() const {
 bool Replica::Impl::MustUnload() const {
   return incoming_.last_chunk && machine_.CanBeStored() &&
          (incoming_.prefers_unloading ||
-          (memory_.has_limit() &&
-           BytesOfBothIndexes() > MemoryLedger::DataShareOf(memory_.bytes_max())));
+          (memory_.has_limit() && BytesOfBothIndexes() > budget().data));
 }
 
 bool Replica::Impl::MayInstall() const {

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/call_policy.h"
 #include "sim/base/process.h"

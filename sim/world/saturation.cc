@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "sim/base/heap.h"
 #include "sim/base/heap_report.h"
 #include "sim/check/checker.h"

@@ -82,7 +82,7 @@ INCLUDE_EXCEPTIONS = {
     ('sim/history/linearizability', 'absl/container/flat_hash_map.h'):
         'the checker looks up in them and never iterates',
     ('sim/base/heap.cc', 'absl/container/flat_hash_map.h'): 'only sums up what it iterates',
-    ('core/memory/', 'atomic'): 'the real shell releases memory from several threads',
+    ('core/admission/', 'atomic'): 'the real shell releases memory from several threads',
     ('server/node/', 'atomic'): 'the real shell calls it from several threads',
     ('storage/state/value_file', 'mutex'): "the real shell's load threads share the open files",
     ('storage/store_disk.h', 'atomic'): 'the real shell reads the free space from several threads',

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "core/memory/ledger.h"
+#include "core/admission/budget.h"
 
 namespace lockstep::server {
 
@@ -73,16 +73,16 @@ raft::Membership Settings::initial_membership() const {
 }
 
 std::map<std::string, std::uint64_t> ApplyMemoryCeiling(Settings* settings) {
-  const std::uint64_t ceiling = settings->memory_bytes_max;
+  const Budget budget(settings->memory_bytes_max);
   ReplicaConfig& core = settings->core;
-  core.memory_bytes_max = ceiling;
-  core.index_bytes_max = MemoryLedger::DataShareOf(ceiling);
+  core.memory_bytes_max = settings->memory_bytes_max;
+  core.index_bytes_max = budget.data;
   // The ledger bounds these two, so they may have any value.
   if (!settings->given.contains("cache-bytes")) {
-    core.cache_bytes = std::min(core.cache_bytes, ceiling / 16);
+    core.cache_bytes = std::min(core.cache_bytes, budget.cache);
   }
   if (!settings->given.contains("answers-bytes-max")) {
-    settings->response_bytes_max = std::min(settings->response_bytes_max, ceiling / 4);
+    settings->response_bytes_max = std::min(settings->response_bytes_max, budget.unread_responses);
   }
 
   // Raft cannot wait for memory, so its buffers must fit into its account.
@@ -93,40 +93,43 @@ std::map<std::string, std::uint64_t> ApplyMemoryCeiling(Settings* settings) {
     }
     *value = std::min(*value, max);
   };
-  cap("snapshot-log-bytes-max", ceiling / 16, &core.raft.snapshot_log_bytes_max);
+  cap("snapshot-log-bytes-max", budget.snapshot_log, &core.raft.snapshot_log_bytes_max);
   core.raft.snapshot_log_growth_max = 0;
   const std::uint64_t retained_bytes = core.raft.entries_retained_bytes;
-  cap("entries-retained-bytes", ceiling / 32, &core.raft.entries_retained_bytes);
+  cap("entries-retained-bytes", budget.retained_entries, &core.raft.entries_retained_bytes);
   if (lowered.erase("entries-retained-bytes") != 0) {
     core.raft.spill_bytes_max = retained_bytes;  // the disk keeps the rest
   } else if (settings->given.contains("entries-retained") ||
              settings->given.contains("entries-retained-bytes")) {
     core.raft.spill_bytes_max = 0;  // the operator has decided what an absent member may miss
   }
-  cap("queued-peer-bytes-max", ceiling / 32, &settings->queued_peer_bytes_max);
-  cap("uncommitted-bytes-max", ceiling / 32, &core.raft.uncommitted_bytes_max);
+  cap("queued-peer-bytes-max", budget.queued_peer_messages, &settings->queued_peer_bytes_max);
+  cap("uncommitted-bytes-max", budget.uncommitted_entries, &core.raft.uncommitted_bytes_max);
   // A follower that is catching up holds the appends in flight twice: it applies some while the next arrive.
   cap("appends-in-flight-max",
-      std::max<std::uint64_t>(ceiling / 32 / core.raft.append_bytes_max, 4),
+      std::max<std::uint64_t>(budget.appends_in_flight / core.raft.append_bytes_max, 4),
       &core.raft.appends_in_flight_max);
   // A follower's backlog reaches eight times this.
-  cap("checkpoint-bytes", ceiling / (settings->given.contains("checkpoint-bytes") ? 128 : 256),
+  cap("checkpoint-bytes",
+      settings->given.contains("checkpoint-bytes") ? budget.checkpoint : budget.default_checkpoint,
       &core.checkpoint_bytes);
-  settings->queued_request_bytes_max = std::min(settings->queued_request_bytes_max, ceiling / 32);
+  settings->queued_request_bytes_max =
+      std::min(settings->queued_request_bytes_max, budget.queued_requests);
 
   // With small checkpoints, writes would otherwise wait for each one.
   constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
   core.backlog_bytes_max =
-      std::max(4 * core.checkpoint_bytes, std::min(kBacklogBytesMin, ceiling / 16));
+      std::max(4 * core.checkpoint_bytes, std::min(kBacklogBytesMin, budget.backlog));
   core.large_reads_bytes_max = settings->response_bytes_max / 2;
-  core.exclusive_read_bytes = ceiling / 8;
+  core.exclusive_read_bytes = budget.exclusive_response;
   // gRPC limits a message to 2 GiB, including its framing.
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
-  core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);
+  core.read_bytes_max = std::clamp(budget.one_response, kv::kReplyBytesMax, kMessageBytesMax);
   core.watch_limits.revision_bytes_max = core.read_bytes_max;
-  core.watch_limits.large_bytes_max = std::min(core.watch_limits.large_bytes_max, ceiling / 8);
+  core.watch_limits.large_bytes_max =
+      std::min(core.watch_limits.large_bytes_max, budget.large_events);
   constexpr std::uint64_t kWatchBytes = 1024;
-  core.watch_limits.watches_max = ceiling / 8 / kWatchBytes;
+  core.watch_limits.watches_max = budget.watches / kWatchBytes;
   return lowered;
 }
 

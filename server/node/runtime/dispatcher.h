@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "core/admission/ledger.h"
 #include "core/kv/command/compressed_value.h"
-#include "core/memory/ledger.h"
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "core/request.h"
 #include "server/node/runtime/dispatcher.h"
 

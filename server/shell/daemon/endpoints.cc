@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "core/admission/budget.h"
 #include "net/client.h"
 #include "server/shell/observe/diagnostics_rpc.h"
 #include "server/shell/observe/health_pages.h"
@@ -35,13 +36,6 @@ std::size_t MessageBytesMax(const Settings& settings) {
 std::size_t JsonBodyBytesMax(const Settings& settings) {
   return std::min(MessageBytesMax(settings) * 3 / 2,
                   settings.core.limits.request_bytes_max * 3 + (2 << 20));
-}
-
-// Returns the memory ceiling divided by `divisor`, but at most `max`.
-std::size_t ShareOfMemory(const Settings& settings, std::size_t divisor, std::size_t max) {
-  return settings.memory_bytes_max == 0
-             ? max
-             : std::min<std::size_t>(settings.memory_bytes_max / divisor, max);
 }
 
 rpc::Methods ClientMethods(LoopServices& services, const RpcTable& extra) {
@@ -148,8 +142,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
       std::max(kKeptMin, kKeptFromClients * std::min<std::uint64_t>(files, 1024) / 1024);
   const std::size_t http_clients_max =
       (files - kept) * kGreedyToOthers / (kGreedyToOthers + 1) / kDescriptorsPerHttpClient;
-  HttpLimits limits{.connections_bytes_max = ShareOfMemory(settings, 4, SIZE_MAX),
-                    .receiving_bytes_max = ShareOfMemory(settings, 16, 256 << 20),
+  HttpLimits limits{.connections_bytes_max = Budget(settings.memory_bytes_max).http_connections,
+                    .receiving_bytes_max = Budget(settings.memory_bytes_max).http_uploads,
                     .on_refused = options.on_refused,
                     .memory = options.memory};
   const std::size_t watches_max =
@@ -158,7 +152,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   // The first loop serves the calls of the gateway, whichever loop has their connection.
   gateway_ = std::make_unique<etcd::Gateway>(
       options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
-      watches_max, ShareOfMemory(settings, 16, 256 << 20), options.memory);
+      watches_max, Budget(settings.memory_bytes_max).json_streams, options.memory);
   if (settings.serves_json) {
     options.api = gateway_->Api(JsonBodyBytesMax(settings));
   }
@@ -175,7 +169,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.served = {
       .calls = settings.queued_requests_max + settings.core.limits.pending_requests_max,
       .bytes = settings.queued_request_bytes_max};
-  options.upload_budget_bytes = ShareOfMemory(settings, 16, 128 << 20);
+  options.upload_budget_bytes = Budget(settings.memory_bytes_max).uploads;
   options.buffer_budget_bytes = options.upload_budget_bytes;
   options.connection_window = kClientConnectionWindow;
   options.admits_greedy = [this](int connection) {
@@ -217,7 +211,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     return std::nullopt;
   }
   // A separate server, so that access to metrics gives no access to the API.
-  limits.connections_bytes_max = ShareOfMemory(settings, 16, 256 << 20);
+  limits.connections_bytes_max = Budget(settings.memory_bytes_max).monitor_connections;
   pages = HttpServer::Start(find_page, monitors.api, limits);
   if (!pages.ok()) {
     return metrics_listeners_.CannotListen(pages.status());

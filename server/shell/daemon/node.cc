@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/admission/budget.h"
 #include "net/system_environment.h"
 #include "server/node/assembly/services.h"
 #include "server/node/base/contact.h"
@@ -181,7 +182,7 @@ class Node::Impl {
     peers.methods = services_->PeerMethods();
     rpc::PortOptions clients;
     clients.memory = &runtime_->context().dispatcher->memory();
-    clients.anonymous.bytes_max = rpc::AnonymousBytesMax(settings_.memory_bytes_max);
+    clients.anonymous.bytes_max = Budget(settings_.memory_bytes_max).anonymous_clients;
     clients.anonymous.on_closed = [this](std::size_t connections) {
       log_.WriteLimited(LogLevel::kWarning, "anonymous", Seconds(10), "anonymous-clients-closed",
                         {Field("connections", connections)});

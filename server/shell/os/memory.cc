@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "core/admission/budget.h"
 #include "server/shell/os/cgroup.h"
 #include "server/shell/os/system_host.h"
 
@@ -60,14 +61,14 @@ void SleepForCpuTime(std::chrono::milliseconds time) {
 
 [[noreturn]] void PurgeNearCeiling(std::uint64_t ceiling_bytes) {
   pthread_setname_np(pthread_self(), "purge");
-  // The time to fill the last quarter at 1 MiB per millisecond.
+  const Budget budget(ceiling_bytes);
+  // The time to fill the rest at 1 MiB per millisecond.
   const std::chrono::milliseconds pause(
-      std::clamp<std::uint64_t>((ceiling_bytes / 4) >> 20, 20, 1000));
+      std::clamp<std::uint64_t>((budget.limit - budget.purge_above) >> 20, 20, 1000));
   bool is_near = false;
   while (true) {
     SleepForCpuTime(pause);
-    const std::uint64_t eighths = is_near ? 5 : 6;
-    if (ResidentBytes() > ceiling_bytes / 8 * eighths) {
+    if (ResidentBytes() > (is_near ? budget.purge_until : budget.purge_above)) {
       is_near = true;
       SetDecay(0);
     } else if (std::exchange(is_near, false)) {

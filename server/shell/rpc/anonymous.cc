@@ -90,12 +90,6 @@ thread_local std::int64_t tls_bytes_of_thread = 0;
 
 }  // namespace
 
-std::size_t AnonymousBytesMax(std::uint64_t ceiling) {
-  // With more, anonymous clients could exhaust the port's limits on streams and on requests being received.
-  constexpr std::uint64_t kLargestBudget = 512 << 20;
-  return std::min(ceiling / 8, kLargestBudget);
-}
-
 void AnonymousMemory::Set(std::uint64_t connection, const std::string& host, std::size_t bytes) {
   Use& use = connections_[connection];
   bytes_ += bytes - use.bytes;

@@ -36,9 +36,6 @@ struct AnonymousPolicy {
   std::function<void(std::size_t connections)> on_closed = [](std::size_t) {};
 };
 
-// Returns AnonymousPolicy::bytes_max for a node's memory limit in bytes.
-std::size_t AnonymousBytesMax(std::uint64_t ceiling);
-
 // Tracks the memory of a port's anonymous connections. Newer connections have higher IDs.
 class AnonymousMemory {
  public:

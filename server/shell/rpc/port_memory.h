@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 
 namespace lockstep::server {
 
@@ -19,7 +19,7 @@ inline MemoryLedger* UnlimitedMemory() {
 inline bool HasMemoryForConnection(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
   return ledger.used(kAccount) < ledger.Attainable(kAccount) &&
-         (ledger.Available(kAccount) > 0 || ledger.Excess() < ledger.bytes_max() / 32);
+         (ledger.Available(kAccount) > 0 || ledger.Excess() < ledger.budget().connection_overshoot);
 }
 
 inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
@@ -31,12 +31,12 @@ inline bool LeavesMemoryForOtherHosts(const MemoryLedger& ledger) {
 inline bool MayHaveToCloseConnections(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
   return ledger.has_limit() &&
-         ledger.used(kAccount) > ledger.Minimum(kAccount) + ledger.bytes_max() / 32;
+         ledger.used(kAccount) > ledger.Minimum(kAccount) + ledger.budget().connection_overshoot;
 }
 
 inline bool MustCloseConnection(const MemoryLedger& ledger) {
   constexpr auto kAccount = MemoryAccount::kConnections;
-  return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.bytes_max() / 32;
+  return ledger.used(kAccount) > ledger.Attainable(kAccount) + ledger.budget().connection_overshoot;
 }
 
 }  // namespace lockstep::server

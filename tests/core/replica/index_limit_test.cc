@@ -10,7 +10,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {

@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {

@@ -5,7 +5,7 @@
 #include <fstream>
 #include <string>
 
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 #include "server/node/base/settings.h"
 #include "server/shell/os/memory.h"
 #include "tests/storage/temporary_folder.h"

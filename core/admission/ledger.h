@@ -1,15 +1,16 @@
 // Divides a node's memory among its uses. Each account has a guaranteed minimum, and may borrow what no other account
 // uses or is guaranteed. Work that can wait asks Available() first, or waits in a MemoryQueue.
 
-#ifndef LOCKSTEP_CORE_MEMORY_LEDGER_H_
-#define LOCKSTEP_CORE_MEMORY_LEDGER_H_
+#ifndef LOCKSTEP_CORE_ADMISSION_LEDGER_H_
+#define LOCKSTEP_CORE_ADMISSION_LEDGER_H_
 
 #include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 
-#include "core/memory/meter.h"
+#include "core/admission/budget.h"
+#include "core/admission/meter.h"
 
 namespace lockstep {
 
@@ -34,9 +35,7 @@ class MemoryLedger {
   // `bytes_max` includes the program itself; 0 means no limit. Each account may always hold `message_bytes`.
   MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes);
 
-  // What the program and the minimums leave to the data.
-  static std::uint64_t DataShareOf(std::uint64_t bytes_max) { return bytes_max / 16 * 9; }
-
+  const Budget& budget() const { return budget_; }
   std::uint64_t bytes_max() const { return bytes_max_; }
   bool has_limit() const { return bytes_max_ != 0; }
   MemoryMeter& meter(MemoryAccount account) { return meters_[static_cast<std::size_t>(account)]; }
@@ -74,8 +73,8 @@ class MemoryLedger {
   std::uint64_t Committed() const;
 
   std::uint64_t bytes_max_ = 0;
+  Budget budget_{0};
   std::uint64_t message_bytes_ = 0;
-  std::uint64_t program_bytes_ = 0;
   std::array<std::uint64_t, kAccounts> minimums_ = {};
   std::array<MemoryMeter, kAccounts> meters_;
   std::atomic<std::uint64_t> claimed_ = 0;
@@ -83,4 +82,4 @@ class MemoryLedger {
 
 }  // namespace lockstep
 
-#endif  // LOCKSTEP_CORE_MEMORY_LEDGER_H_
+#endif  // LOCKSTEP_CORE_ADMISSION_LEDGER_H_

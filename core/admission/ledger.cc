@@ -1,11 +1,9 @@
-#include "core/memory/ledger.h"
+#include "core/admission/ledger.h"
 
 #include <algorithm>
 
 namespace lockstep {
 namespace {
-
-constexpr std::uint64_t kNoMemoryLimit = std::uint64_t{1} << 62;
 
 std::uint64_t Remainder(std::uint64_t total, std::uint64_t part) {
   return total - std::min(total, part);
@@ -14,20 +12,16 @@ std::uint64_t Remainder(std::uint64_t total, std::uint64_t part) {
 }  // namespace
 
 MemoryLedger::MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes)
-    : bytes_max_(bytes_max),
-      message_bytes_(message_bytes),
-      program_bytes_(bytes_max / 8),  // with the allocator's waste
-      minimums_{0,
-                bytes_max / 16 * 3,
-                bytes_max / 32,
-                bytes_max / 32,
-                bytes_max / 64,
-                bytes_max / 64,
-                bytes_max / 64,
-                bytes_max / 64} {}
+    : bytes_max_(bytes_max), budget_(bytes_max), message_bytes_(message_bytes) {
+  if (has_limit()) {
+    const std::uint64_t responses = budget_.each_response_account;
+    minimums_ = {0,         budget_.raft, budget_.connections, budget_.requests,
+                 responses, responses,    responses,           responses};
+  }
+}
 
 std::uint64_t MemoryLedger::Committed() const {
-  std::uint64_t bytes = program_bytes_;
+  std::uint64_t bytes = budget_.program;
   for (std::size_t i = 0; i < kAccounts; ++i) {
     bytes += std::max(meters_[i].charged_bytes(), minimums_[i]);
   }
@@ -39,7 +33,7 @@ std::uint64_t MemoryLedger::Excess() const {
 }
 
 bool MemoryLedger::IsOverdrawn() const {
-  std::uint64_t bytes = program_bytes_;
+  std::uint64_t bytes = budget_.program;
   for (const MemoryMeter& meter : meters_) {
     bytes += meter.charged_bytes();
   }
@@ -56,7 +50,7 @@ std::uint64_t MemoryLedger::LentToResponses() const {
 
 std::uint64_t MemoryLedger::Available(MemoryAccount account) const {
   if (!has_limit()) {
-    return kNoMemoryLimit;
+    return Budget::kNoLimit;
   }
   const std::uint64_t own = used(account);
   return std::max(Remainder(Minimum(account), own) + Remainder(bytes_max_, Committed() + claimed_),
@@ -65,9 +59,9 @@ std::uint64_t MemoryLedger::Available(MemoryAccount account) const {
 
 std::uint64_t MemoryLedger::Attainable(MemoryAccount account) const {
   if (!has_limit()) {
-    return kNoMemoryLimit;
+    return Budget::kNoLimit;
   }
-  std::uint64_t lasting = program_bytes_;
+  std::uint64_t lasting = budget_.program;
   for (std::size_t i = 0; i < kAccounts; ++i) {
     const auto each = static_cast<MemoryAccount>(i);
     lasting +=

@@ -1,7 +1,7 @@
 // Counts bytes of memory for as long as their holders exist.
 
-#ifndef LOCKSTEP_CORE_MEMORY_METER_H_
-#define LOCKSTEP_CORE_MEMORY_METER_H_
+#ifndef LOCKSTEP_CORE_ADMISSION_METER_H_
+#define LOCKSTEP_CORE_ADMISSION_METER_H_
 
 #include <atomic>
 #include <cstdint>
@@ -80,4 +80,4 @@ class MemoryHold {
 
 }  // namespace lockstep
 
-#endif  // LOCKSTEP_CORE_MEMORY_METER_H_
+#endif  // LOCKSTEP_CORE_ADMISSION_METER_H_
