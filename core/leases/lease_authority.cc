@@ -46,7 +46,7 @@ void LeaseAuthority::Submit(LeaseCall call, const raft::Node& node) {
 
 // The state must be between two entries, and have all that earlier leaders have committed.
 bool LeaseAuthority::MayDecide(const raft::Node& node, const kv::Machine& machine) const {
-  return machine.rules() >= raft::kRulesWithRenewalsInMemory && !machine.is_applying() &&
+  return machine.rules() >= raft::kOldestServedVersion && !machine.is_applying() &&
          (leading_->is_serving ||
           node.log().TermAt(machine.applied_index()) == node.current_term());
 }

@@ -1,4 +1,4 @@
-// Decides on the leader whether a lease lives, from cluster version 7 on. It confirms keep-alives with a quorum in
+// Decides on the leader whether a lease lives. It confirms keep-alives with a quorum in
 // memory, writes them to the log in rare batches, and proposes the expiries. docs/internals/leases.md has the argument.
 
 #ifndef LOCKSTEP_CORE_LEASES_LEASE_AUTHORITY_H_

@@ -77,7 +77,7 @@ void RenewalExchange::Follow(const raft::Message& message, const raft::Node& nod
     report.number = request->number;
     respond(std::move(report));
   } else if (!table_.unknown_until() && node.now() >= next_request_ &&
-             node.membership().membership.rules >= raft::kRulesWithRenewalsInMemory) {
+             node.membership().membership.rules >= raft::kOldestServedVersion) {
     acknowledge(0);  // the leader cannot know that this member has restarted
   }
 }
@@ -173,8 +173,8 @@ void RenewalExchange::BeginCollecting(const raft::Node& node) {
   table_.SetLoggedUntil({});  // it says nothing about the renewals of other terms
   elected_in_ = node.membership();
   elected_at_ = node.cluster_time();
-  phase_ = elected_in_.membership.rules >= raft::kRulesWithRenewalsInMemory ? Phase::kCollecting
-                                                                            : Phase::kStopped;
+  phase_ = elected_in_.membership.rules >= raft::kOldestServedVersion ? Phase::kCollecting
+                                                                      : Phase::kStopped;
 }
 
 std::optional<ClusterTime> RenewalExchange::Collected(const raft::Node& node) const {

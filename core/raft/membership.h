@@ -43,6 +43,8 @@ struct Member {
 // The cluster version ("rules") decides what a committed entry does, so that members of different
 // releases apply it alike. A leader raises it once all members know a newer one. Release 0.1 knows 1.
 inline constexpr std::uint32_t kRulesKnown = 8;
+// That of the previous release. A member serves no client until its state has this version.
+inline constexpr std::uint32_t kOldestServedVersion = 7;
 inline constexpr std::uint32_t kRulesOfRelease02 = 4;
 inline constexpr std::uint32_t kRulesOfRelease03 = 5;
 inline constexpr std::uint32_t kRulesOfRelease04 = 6;

@@ -44,23 +44,13 @@ void Forwarding::EnqueueLeaseCall(Request request, LeaseId lease, Requests& requ
   unsent_.back().lease_call = std::make_unique<Request>(std::move(request));
 }
 
-bool Forwarding::EndsLeaseCall(const raft::ForwardReply& reply) const {
-  if (reply.refusal != Reason::kInvalid) {
-    return reply.lease.has_value();
-  }
-  const auto found = in_flight_.find(reply.number);
-  return found != in_flight_.end() && found->second.query.has_value();
-}
-
 std::optional<Request> Forwarding::TakeLeaseCall(std::uint64_t number, Requests& requests) {
   auto found = (in_flight_.contains(number) ? in_flight_ : late_).extract(number);
-  if (found.empty() || !requests.Withdraw(found.mapped().request)) {
+  if (found.empty() || found.mapped().lease_call == nullptr ||
+      !requests.Withdraw(found.mapped().request)) {
     return std::nullopt;
   }
-  Command& command = found.mapped();
-  // This member may have forwarded a keep-alive before it had learned of cluster version 7.
-  return command.lease_call != nullptr ? std::move(*command.lease_call)
-                                       : Request{.id = command.request, .body = kv::RenewLease()};
+  return std::move(*found.mapped().lease_call);
 }
 
 void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {

@@ -1,7 +1,7 @@
 // Forwards client commands from a follower to the leader. The leader returns the command's log position, and the
 // follower responds to the client when it applies that entry.
 //
-// From cluster version 7 on, a keep-alive has no entry, so the leader returns its result. A query for a lease's expiry
+// A keep-alive has no entry, so the leader returns its result. A query for a lease's expiry
 // takes the same path.
 //
 // A command is forwarded once. If the leader changes before it has reported the log position, the connection closes, or
@@ -49,8 +49,6 @@ class Forwarding {
   void Enqueue(const Request& request, Bytes command, Requests& requests);
   // The same for a keep-alive or a query of `lease`, whose request TakeLeaseCall() returns.
   void EnqueueLeaseCall(Request request, LeaseId lease, Requests& requests);
-  // Whether `reply` has the result of such a call, or comes from a leader that knows no queries and needs none.
-  bool EndsLeaseCall(const raft::ForwardReply& reply) const;
   // Withdraws the request of the call with this number. Returns nullopt if it is no longer pending.
   std::optional<Request> TakeLeaseCall(std::uint64_t number, Requests& requests);
 

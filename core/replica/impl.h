@@ -112,7 +112,7 @@ class Replica::Impl {
           }
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        if (forwarding_.EndsLeaseCall(*reply)) {
+        if (reply->lease.has_value()) {
           HandleLeaseReply(*reply);
         } else {
           forwarding_.HandleReply(*reply, node_, last_started_index(), requests_);
@@ -420,10 +420,13 @@ class Replica::Impl {
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
   // Whether the members' data differs, and no majority says which is right.
   bool IsDisputed() const { return digests_.disputed() != Index(); }
-  // After a restore, requests and watches wait until the first leader has skipped revisions.
   bool AwaitsSkip() const { return machine_.store().history().awaits_skip(); }
+  // Requests and watches wait until the first leader has raised the version of old data, or skipped revisions after a restore.
+  bool AwaitsFirstLeader() const {
+    return AwaitsSkip() || machine_.rules() < raft::kOldestServedVersion;
+  }
   bool MayStartWatches() const {
-    return MayServeLocalState() && !IsDisputed() && !machine_.is_unloaded() && !AwaitsSkip();
+    return MayServeLocalState() && !IsDisputed() && !machine_.is_unloaded() && !AwaitsFirstLeader();
   }
 
   // Whether this node leads, and committed entries may be missing from its applied state.
@@ -457,8 +460,6 @@ class Replica::Impl {
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
   // cannot fill the log.
   void AdmitCommand(Request&& request, Instant now, bool is_confirmed);
-  // Returns the request's command, without the fields that the cluster version lacks. The request stays valid.
-  Bytes EncodeForCluster(Request& request) const;
   // In these two, `command` is a view of `payload`.
   void ProposeOrForward(Request&& request, const kv::CommandView& command, const Bytes& payload,
                         Instant now);
@@ -478,9 +479,6 @@ class Replica::Impl {
 
   // ---- Keep-alives and reads of a lease (impl_leases.cc)
 
-  bool RenewsInMemory() const {
-    return node_.membership().membership.rules >= raft::kRulesWithRenewalsInMemory;
-  }
   // Passes a keep-alive or a read of a lease to the leader's LeaseAuthority.
   void CallLeaseAuthority(Request request);
   void CallForFollower(const Forwarding::Received& received, LeaseId lease,
@@ -492,8 +490,6 @@ class Replica::Impl {
   // ---- Processing after each input (impl_apply.cc)
 
   void ProcessAfterInput();
-  // The credentials of the commands that a leader proposes itself.
-  kv::Credentials OwnCredentials() const;
   void SkipRevisionsIfDue();
   void CompactIfDue(bool lacks_space);
   void EvictSessionsIfDue();

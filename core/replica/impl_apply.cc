@@ -42,11 +42,6 @@ void Replica::Impl::ProcessAfterInput() {
   }
 }
 
-// An entry that is not applied yet may enable authentication.
-kv::Credentials Replica::Impl::OwnCredentials() const {
-  return machine_.rules() >= raft::kRulesWithAuth ? kv::Credentials::Member() : kv::Credentials();
-}
-
 // An earlier leader's entry may still do it, until one of this term is applied.
 void Replica::Impl::SkipRevisionsIfDue() {
   if (!AwaitsSkip() || node_.role() != raft::Role::kLeader || LeadsWithStaleState() ||
@@ -57,7 +52,7 @@ void Replica::Impl::SkipRevisionsIfDue() {
   source.unix_time = source.unix_time + (node_.now() - started_);
   const kv::Compact skip{kv::RevisionAfterSkip(machine_.revision(), source), /*advances=*/true};
   if (std::holds_alternative<raft::LogPosition>(
-          node_.Propose(kv::EncodeCommand(skip, OwnCredentials()), node_.now()))) {
+          node_.Propose(kv::EncodeCommand(skip, kv::Credentials::Member()), node_.now()))) {
     skip_proposed_in_ = node_.current_term();
   }
 }
@@ -67,11 +62,12 @@ void Replica::Impl::CompactIfDue(bool lacks_space) {
   const std::uint64_t free_bytes = lacks_space ? 0 : reserve_.left();
   const std::optional<Revision> compact_to =
       retention_.DueCompaction(machine_, free_bytes, node_.now(), BytesBesideHistory());
-  if (!compact_to || node_.role() != raft::Role::kLeader) {
+  if (!compact_to || node_.role() != raft::Role::kLeader ||
+      machine_.rules() < raft::kOldestServedVersion) {
     return;
   }
-  const auto proposed =
-      node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, OwnCredentials()), node_.now());
+  const auto proposed = node_.Propose(
+      kv::EncodeCommand(kv::Compact{*compact_to}, kv::Credentials::Member()), node_.now());
   const auto* const position = std::get_if<raft::LogPosition>(&proposed);
   if (position == nullptr) {
     retention_.Refused();
@@ -88,13 +84,13 @@ void Replica::Impl::CompactIfDue(bool lacks_space) {
 void Replica::Impl::EvictSessionsIfDue() {
   const std::uint64_t bytes_max = budget().saved_responses;
   if (machine_.session_reply_bytes() <= bytes_max || node_.role() != raft::Role::kLeader ||
-      applied() < last_eviction_) {
+      applied() < last_eviction_ || AwaitsFirstLeader()) {
     return;
   }
   std::size_t closed = 0;
   for (const SessionId session : SessionsToEvict(machine_.ListSessions(), bytes_max)) {
-    const auto proposed =
-        node_.Propose(kv::EncodeCommand(kv::CloseSession{session}, OwnCredentials()), node_.now());
+    const auto proposed = node_.Propose(
+        kv::EncodeCommand(kv::CloseSession{session}, kv::Credentials::Member()), node_.now());
     if (!std::holds_alternative<raft::LogPosition>(proposed)) {
       break;
     }
@@ -142,7 +138,7 @@ void Replica::Impl::ReleaseHeld() {
   if (releases_forwards && is_forwards_turn_) {
     ReleaseForwards();
   }
-  if (!held_.empty() && !AwaitsSkip() && !AwaitsVersion() && !node_.is_transferring() &&
+  if (!held_.empty() && !AwaitsFirstLeader() && !AwaitsVersion() && !node_.is_transferring() &&
       !IsLogFull() && (has_new_space || !HoldsWrites())) {
     for (Request& request : held_.Release(requests_)) {
       RouteRequest(std::move(request), node_.now());
@@ -298,7 +294,7 @@ void Replica::Impl::TickIfDue(Instant now) {
 }
 
 void Replica::Impl::Tick(Instant now) {
-  // An empty transaction is a no-op that every release can decode.
+  // An empty transaction is a no-op.
   const auto proposed = node_.Propose(kv::EncodeCommand(kv::Transact()), now);
   if (std::holds_alternative<raft::LogPosition>(proposed)) {
     clock_.Ticked(now);

@@ -10,7 +10,6 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
-#include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/mvcc/needed_values.h"
 #include "core/replica/impl.h"
@@ -106,6 +105,17 @@ void SetCommand(Request& request, kv::Command command) {
       command);
 }
 
+// Returns the request's command as it enters the log. The request stays valid.
+Bytes EncodeRequest(Request& request) {
+  if (!request.encoded.empty()) {
+    return request.encoded;
+  }
+  kv::Command command = TakeCommand(request);
+  Bytes payload = kv::EncodeCommand(command, request.credentials);
+  SetCommand(request, std::move(command));
+  return payload;
+}
+
 }  // namespace
 
 void Replica::Impl::Submit(Request&& request, Instant now) {
@@ -113,9 +123,8 @@ void Replica::Impl::Submit(Request&& request, Instant now) {
   node_.TimeIs(now);
   std::string problem =
       request.encoded.empty() ? ValidateRequest(request, config_.limits) : std::string();
-  const bool needs_no_write =
-      std::holds_alternative<Read>(request.body) ||
-      (std::holds_alternative<kv::RenewLease>(request.body) && RenewsInMemory());
+  const bool needs_no_write = std::holds_alternative<Read>(request.body) ||
+                              std::holds_alternative<kv::RenewLease>(request.body);
   if (!problem.empty()) {
     requests_.Refuse(request.id, Reason::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
@@ -144,7 +153,7 @@ void Replica::Impl::Submit(Request&& request, Instant now) {
 void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirmed) {
   if (IsDisputed() && !IsServedInDispute(request)) {
     requests_.Refuse(request.id, Reason::kDataInconsistent, kDataInconsistent);
-  } else if (AwaitsSkip()) {
+  } else if (AwaitsFirstLeader()) {
     held_.Hold(std::move(request), requests_);
   } else if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
@@ -168,12 +177,12 @@ void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirm
       }
       return;
     }
-    if (read->lease && read->consistency != Consistency::kSerializable && RenewsInMemory()) {
+    if (read->lease && read->consistency != Consistency::kSerializable) {
       CallLeaseAuthority(std::move(request));
     } else {
       SubmitRead(std::move(request), now);
     }
-  } else if (std::holds_alternative<kv::RenewLease>(request.body) && RenewsInMemory()) {
+  } else if (std::holds_alternative<kv::RenewLease>(request.body)) {
     CallLeaseAuthority(std::move(request));
   } else if (std::holds_alternative<raft::MembershipChange>(request.body) ||
              std::holds_alternative<TransferLeadership>(request.body)) {
@@ -209,32 +218,8 @@ void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) 
   }
 }
 
-Bytes Replica::Impl::EncodeForCluster(Request& request) const {
-  if (!request.encoded.empty()) {
-    return request.encoded;
-  }
-  kv::Command command = TakeCommand(request);
-  // Drop the fields that the cluster version does not support.
-  if (auto* transact = std::get_if<kv::Transact>(&command);
-      transact != nullptr && machine_.rules() < raft::kRulesWithCompressedValues) {
-    kv::DropCompressedValues(transact->transaction);
-  }
-  if (machine_.rules() < raft::kRulesWithOwners) {  // the cluster version of release 0.1
-    // A session deduplicates a client's retries. Its owner is a label for operators.
-    if (auto* open = std::get_if<kv::OpenSession>(&command)) {
-      open->owner.clear();
-    } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
-      kv::FitFirstRelease(transact->transaction);  // clears Put::without_previous
-    }
-  }
-  Bytes payload = kv::EncodeCommand(
-      command, machine_.rules() < raft::kRulesWithAuth ? kv::Credentials() : request.credentials);
-  SetCommand(request, std::move(command));
-  return payload;
-}
-
 void Replica::Impl::AdmitCommand(Request&& request, Instant now, bool is_confirmed) {
-  const Bytes payload = EncodeForCluster(request);
+  const Bytes payload = EncodeRequest(request);
   kv::CommandView command;
   if (!kv::ReadCommand(payload, command)) {
     requests_.Refuse(request.id, Reason::kInvalid,
@@ -252,8 +237,8 @@ void Replica::Impl::AdmitCommand(Request&& request, Instant now, bool is_confirm
     return;
   }
   // The leader refuses such a command before any entry could authorize it, so the check above must be current.
-  const bool must_confirm = !is_confirmed && machine_.rules() >= raft::kRulesWithAuth &&
-                            transact != nullptr && !ConflictWithMachine(*transact).empty();
+  const bool must_confirm =
+      !is_confirmed && transact != nullptr && !ConflictWithMachine(*transact).empty();
   if (denial || must_confirm) {
     reads_.AwaitReadBarrier(std::move(request), node_, requests_);
     return;
@@ -262,16 +247,12 @@ void Replica::Impl::AdmitCommand(Request&& request, Instant now, bool is_confirm
       !reads_.ReserveResponse(request, transact->transaction, machine_, node_, requests_)) {
     return;
   }
-  if (machine_.rules() < raft::kRulesWithAuth) {
-    request.credentials = {};
-  }
   ProposeOrForward(std::move(request), command, payload, now);
 }
 
 void Replica::Impl::ProposeOrForward(Request&& request, const kv::CommandView& command,
                                      const Bytes& payload, Instant now) {
-  if (request.forwards && node_.role() != raft::Role::kLeader &&
-      machine_.rules() >= raft::kRulesWithHistory) {  // this cluster version also added forwarding
+  if (request.forwards && node_.role() != raft::Role::kLeader) {
     forwarding_.Enqueue(request, payload, requests_);
     return;
   }
@@ -416,7 +397,7 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   const bool leads = node_.role() == raft::Role::kLeader;
   const auto* const renew = std::get_if<kv::RenewLease>(command);
   if (const std::optional<LeaseId> lease = renew != nullptr ? renew->lease : received.forward.query;
-      lease && leads && RenewsInMemory()) {
+      lease && leads) {
     return CallForFollower(received, *lease, std::move(credentials));
   }
   if (BlocksWrites() && std::get_if<kv::TransactView>(command) != nullptr) {

@@ -63,7 +63,7 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
 }
 
 Duration LogClock::Interval(const raft::Node& node, const kv::Machine& machine) const {
-  if (machine.rules() < raft::kRulesWithRenewalsInMemory || led_ != node.current_term()) {
+  if (led_ != node.current_term()) {
     return kTickInterval;
   }
   const Duration interval =

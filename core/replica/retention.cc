@@ -14,9 +14,6 @@ std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
                                                  std::uint64_t free_bytes, Instant now,
                                                  std::uint64_t other_index_bytes) {
   const kv::History& history = machine.store().history();
-  if (!history.keeps_history()) {
-    return std::nullopt;
-  }
   if (age_ != Duration()) {
     if (marks_.empty() || now - marks_.back().at >= age_ / kMarks) {
       marks_.push_back({now, machine.revision()});

@@ -220,7 +220,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
     created.next = next;
     return CancelCompacted(created, machine.revision(), machine.revision());
   }
-  if (next > machine.revision() && keeps_history_) {
+  if (next > machine.revision()) {
     created.next = next;
     AddToIndex(created);
   } else {
@@ -420,7 +420,6 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
   if (machine.is_unloaded()) {
     return;
   }
-  keeps_history_ = machine.store().history().keeps_history();
   // Seeding replaces the history. A promotion skips revisions that a client may have seen at the source.
   const bool was_active = std::exchange(is_active_, machine.standby().is_active());
   if (machine.standby().is_seeding() ||
@@ -441,10 +440,8 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
       std::pair(machine.auth().state(), mode)) {
     CancelDenied(machine);
   }
-  if (keeps_history_) {
-    AdmitWaiting();
-    CatchUp(machine, now);
-  }
+  AdmitWaiting();
+  CatchUp(machine, now);
   if (const Revision compacted = machine.store().history().compacted();
       std::exchange(compacted_, compacted) != compacted && next_progress_ != Instant::Never()) {
     next_progress_ = std::min(next_progress_, std::max(progress_not_before_, now));
@@ -787,7 +784,7 @@ std::optional<Revision> Watches::AwaitedRevision() const {
 
 Instant Watches::next_deadline() const {
   const bool can_catch_up =
-      keeps_history_ && (catch_up_ == nullptr ? !unsynced_.empty() : !catch_up_->work.is_loading());
+      catch_up_ == nullptr ? !unsynced_.empty() : !catch_up_->work.is_loading();
   return is_fanning_out() || can_catch_up ? Instant{0} : next_progress_;
 }
 

@@ -181,8 +181,6 @@ class Watches {
   std::size_t synced_count_ = 0;
   Revision synced_revision_;  // all synced watches have sent the events up to here
 
-  // False while the cluster version is below raft::kRulesWithHistory. All watches then stay unsynced and get no events.
-  bool keeps_history_ = false;
   std::deque<std::uint64_t> unsynced_;  // watches that can catch up, round-robin
   kv::ChangeIndex change_index_;        // shared by their searches
   Instant next_progress_ = Instant::Never();

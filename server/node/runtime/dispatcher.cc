@@ -189,8 +189,7 @@ void Dispatcher::Prepare(ClientRequest& request) const {
   }
   request.returns_values = transact->invocation || ReturnsValues(transact->transaction);
   kv::CompressValues(transact->transaction, limits_.compressed_bytes_min);
-  if (is_cluster_current_ && limits_.request_limits &&
-      Check(*transact, *limits_.request_limits).empty()) {
+  if (limits_.request_limits && Check(*transact, *limits_.request_limits).empty()) {
     request.encoded = kv::EncodeCommand(std::exchange(*transact, {}), request.credentials);
   }
 }
@@ -358,7 +357,6 @@ void Dispatcher::Publish(const Replica& replica) {
   }
   member_id_base_ = raft::IdBaseOf(replica.node().membership().membership);
   revision_ = replica.machine().revision().value;
-  is_cluster_current_ = replica.machine().rules() >= raft::kRulesWithCompressedValues;
   auth_is_enabled_ = replica.may_require_auth();
   const bool is_short =
       memory_.is_short() || memory_.Available(MemoryAccount::kSmallResponses) < kLargeResponseBytes;

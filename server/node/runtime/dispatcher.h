@@ -380,8 +380,6 @@ class Dispatcher {
   std::atomic<bool> has_leader_ = false;
   std::atomic<Instant> leaderless_since_ = Instant::Never();
   std::atomic<bool> auth_is_enabled_ = true;  // assumed until the first Publish()
-  // The cluster version has all fields of a transaction. Otherwise the replica drops some before it encodes it.
-  std::atomic<bool> is_cluster_current_ = false;
   std::atomic<bool> has_starved_watch_ = false;
   std::atomic<bool> withholds_keys_ = false;
   std::atomic<bool> admitting_ = true;
