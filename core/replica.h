@@ -73,7 +73,7 @@ struct ReplicaConfig {
   std::uint64_t backlog_bytes_max = 64 << 20;
   // Size limit of the keys and values in the response to a read.
   std::uint64_t read_bytes_max = kv::kReplyBytesMax;
-  // Memory budget of all large reads in flight (core/memory/queue.h).
+  // Memory budget of all large reads in flight (core/admission/reservations.h).
   std::uint64_t large_reads_bytes_max = 128 << 20;
   // How fast state.db is verified in the background. 0: never.
   std::uint64_t scrub_bytes_per_second = 1 << 20;

@@ -23,6 +23,15 @@ class FairQueue {
  public:
   void PushBack(const Key& key, Item item) { Activate(key).items.push_back(std::move(item)); }
   void PushFront(const Key& key, Item item) { Activate(key).items.push_front(std::move(item)); }
+  // Returns an item that has had its turn, but could not use it. Its lane comes first again.
+  void PutBack(const Key& key, Item item) {
+    Lane& lane = Activate(key);
+    lane.items.push_front(std::move(item));
+    auto turn = turns_.extract({lane.start, lane.turn});
+    lane.start = 0;
+    turn.key() = {0, lane.turn};
+    turns_.insert(std::move(turn));
+  }
 
   // Offers the first item of each lane to `cost_of(key, item)`, in the order of their turns, until that returns a cost
   // instead of nullopt. Charges that lane, and removes and returns the item. The lanes before it keep their turns.
@@ -40,9 +49,11 @@ class FairQueue {
       // A lane that could not use its turns has saved none.
       now_ = std::max(now_, lane.start);
       lane.start = now_ + *cost;
+      now_ += *cost / turns_.size();  // or a stream of new lanes would always come first
       auto taken = turns_.extract(turn);
       if (!lane.items.empty()) {
-        taken.key() = {lane.start, ++last_turn_};
+        lane.turn = ++last_turn_;
+        taken.key() = {lane.start, lane.turn};
         turns_.insert(std::move(taken));
       }
       RemoveIdleLanes();
@@ -86,11 +97,13 @@ class FairQueue {
   }
   bool empty() const { return size_ == 0; }
   std::size_t size() const { return size_; }
+  std::size_t lanes() const { return turns_.size(); }
 
  private:
   struct Lane {
     std::list<Item> items;
     std::uint64_t start = 0;  // the virtual time of its next turn
+    std::uint64_t turn = 0;   // orders lanes with the same start
   };
   using Lanes = std::map<Key, Lane>;
 
@@ -99,7 +112,8 @@ class FairQueue {
     const auto lane = lanes_.try_emplace(key).first;
     if (lane->second.items.empty()) {
       lane->second.start = std::max(lane->second.start, now_);
-      turns_.emplace(std::pair(lane->second.start, ++last_turn_), lane);
+      lane->second.turn = ++last_turn_;
+      turns_.emplace(std::pair(lane->second.start, lane->second.turn), lane);
     }
     ++size_;
     return lane->second;
@@ -109,7 +123,7 @@ class FairQueue {
   void RemoveIdleLanes() {
     if (turns_.empty()) {
       lanes_.clear();
-      now_ = 0;
+      now_ = 1;
     } else if (lanes_.size() > 2 * turns_.size() + kIdleLanes) {
       std::erase_if(lanes_, [](const auto& each) { return each.second.items.empty(); });
     }
@@ -120,7 +134,7 @@ class FairQueue {
   Lanes lanes_;
   // The lanes that have items, by start time and then by arrival.
   std::map<std::pair<std::uint64_t, std::uint64_t>, typename Lanes::iterator> turns_;
-  std::uint64_t now_ = 0;  // the latest start time of an item that was taken
+  std::uint64_t now_ = 1;  // virtual time: what a lane that always waits has received
   std::uint64_t last_turn_ = 0;
   std::size_t size_ = 0;
 };

@@ -1,5 +1,5 @@
 // Divides a node's memory among its uses. Each account has a guaranteed minimum, and may borrow what no other account
-// uses or is guaranteed. Work that can wait asks Available() first, or waits in a MemoryQueue.
+// uses or is guaranteed. Work that can wait asks Available() first, or waits in Reservations.
 
 #ifndef LOCKSTEP_CORE_ADMISSION_LEDGER_H_
 #define LOCKSTEP_CORE_ADMISSION_LEDGER_H_

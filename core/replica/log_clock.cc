@@ -58,11 +58,11 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
   expiry_at_ = written_at_ + left;
   // Ticks do not pile up behind an entry that is slow to commit.
   const bool is_idle = node.commit_index() == written_.index;
-  const Duration pause = is_idle ? std::min(left, Interval(node, machine)) : left;
+  const Duration pause = is_idle ? std::min(left, Interval(node)) : left;
   return std::max({written_at_ + pause, next_expiry_tick_, retry_at_});
 }
 
-Duration LogClock::Interval(const raft::Node& node, const kv::Machine& machine) const {
+Duration LogClock::Interval(const raft::Node& node) const {
   if (led_ != node.current_term()) {
     return kTickInterval;
   }

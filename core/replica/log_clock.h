@@ -40,7 +40,7 @@ class LogClock {
   ClusterTime Now(const raft::Node& node) const;
 
  private:
-  Duration Interval(const raft::Node& node, const kv::Machine& machine) const;
+  Duration Interval(const raft::Node& node) const;
 
   Duration interval_max_;
   Term led_;           // the last term in which this node has applied an entry as the leader

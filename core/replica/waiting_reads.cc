@@ -78,7 +78,7 @@ bool NeedsActiveCluster(const AwaitsRead& awaited, const kv::Standby& standby) {
          (read.consistency != Consistency::kSerializable || !serves_serializable);
 }
 
-MemoryQueue::Lane LaneOf(const AwaitsRead& awaited) {
+Reservations::Lane LaneOf(const AwaitsRead& awaited) {
   const Read& read = awaited.read;
   return {.client = awaited.client,
           .is_get = read.range ? read.range->keys.end.empty()
@@ -124,7 +124,7 @@ struct WaitingReads::Running {
 };
 
 WaitingReads::WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-                           const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads,
+                           const kv::Work::Limits& limits, Reservations budget, ValueLoads* loads,
                            const RenewalTable* renewals)
     : response_bytes_max_(response_bytes_max),
       read_and_index_bytes_max_(read_and_index_bytes_max),
@@ -215,7 +215,7 @@ bool WaitingReads::ReserveResponse(Request& request, const kv::TransactionView& 
       !writes_.insert(id).second) {
     return true;
   }
-  const MemoryQueue::Lane lane{
+  const Reservations::Lane lane{
       .client = request.client, .is_get = !cost.returns_range, .is_write = true};
   const std::uint64_t memory = MemoryOfResult(request, cost.result_bytes);
   if (!cost.has_long_range && budget_.WouldAdmit(lane, memory)) {

@@ -16,9 +16,9 @@
 #include <set>
 #include <vector>
 
+#include "core/admission/reservations.h"
 #include "core/kv/machine/machine.h"
 #include "core/leases/renewal_table.h"
-#include "core/memory/queue.h"
 #include "core/raft/node.h"
 #include "core/replica/requests.h"
 #include "core/replica/value_loads.h"
@@ -32,7 +32,7 @@ class WaitingReads {
   // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` caps the memory of a
   // very large read plus that of the key index; 0 means unlimited. `loads` and `renewals` must outlive this.
   WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-               const kv::Work::Limits& limits, MemoryQueue budget, ValueLoads* loads,
+               const kv::Work::Limits& limits, Reservations budget, ValueLoads* loads,
                const RenewalTable* renewals);
   WaitingReads(const WaitingReads&) = delete;
   WaitingReads& operator=(const WaitingReads&) = delete;
@@ -87,7 +87,7 @@ class WaitingReads {
   // Records that some of the read's values were loaded. ServeReady() must follow.
   void ValuesRead(RequestId id, const Requests& requests);
   void ResponseTaken(RequestId id) { budget_.Release(id); }
-  const MemoryQueue& budget() const { return budget_; }
+  const Reservations& budget() const { return budget_; }
 
   std::size_t size() const {
     return confirmed_.size() + leaderless_.size() + resumed_.size() + running_.size() +
@@ -121,7 +121,7 @@ class WaitingReads {
   std::uint64_t response_bytes_max_;
   std::uint64_t read_and_index_bytes_max_;
   kv::Work::Limits limits_;
-  MemoryQueue budget_;
+  Reservations budget_;
   ValueLoads* loads_;
   const RenewalTable* renewals_;
   // Long reads have a slice of their own, so that they do not delay short ones.

@@ -19,11 +19,11 @@
 #include <utility>
 #include <vector>
 
+#include "core/admission/reservations.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/mvcc/change_index.h"
 #include "core/kv/mvcc/range_index.h"
 #include "core/kv/mvcc/task.h"
-#include "core/memory/queue.h"
 #include "core/replica/value_loads.h"
 #include "core/types.h"
 #include "core/watch.h"
@@ -160,7 +160,7 @@ class Watches {
   kv::Work::Limits work_limits_;
   ValueLoads* loads_;
   MemoryLedger& ledger_;
-  MemoryQueue queue_;
+  Reservations queue_;
   Slice synced_slice_;
   Slice unsynced_slice_;
   std::unique_ptr<Job> fan_out_;

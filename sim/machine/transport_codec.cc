@@ -41,7 +41,7 @@ void InvalidateField(raft::Message& message, bool first) {
   } else if (auto* read = std::get_if<raft::ReadIndexReply>(&message.body)) {
     read->read_index = {kTooLarge};
   } else if (auto* forwarded = std::get_if<raft::ForwardReply>(&message.body)) {
-    *forwarded = {.position = {}, .refusal = 99};
+    *forwarded = {.position = {}, .refusal = Reason::kUnknownSession};
   } else if (auto* renewals = std::get_if<raft::Renewals>(&message.body)) {
     renewals->until = {kTooLarge};
   } else {

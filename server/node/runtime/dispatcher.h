@@ -61,7 +61,7 @@ struct AdmissionLimits {
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t queued_peer_bytes_max = 256 << 20;  // queued Raft messages; more are dropped
   // Key and value bytes in responses that clients have not read. Half is for large reads, which wait in the replica
-  // (core/memory/queue.h). All other requests wait for the other half (request_scheduler.h).
+  // (core/admission/reservations.h). All other requests wait for the other half (request_scheduler.h).
   std::uint64_t response_bytes_max = 256 << 20;
   // Key and value bytes in queued requests. An empty queue admits a request of any size.
   std::uint64_t queued_request_bytes_max = 64 << 20;

@@ -161,7 +161,7 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
     Inject(follower_, &NodeListener::RequestArrives, put);
     Inject(follower_, &NodeListener::BeforeInput, world_.node(follower_).LocalTime());
     EXPECT_VERDICT(Inject(follower_, &NodeListener::Responds,
-                          Reply{.id = put.id, .result = Refusal{.kind = kind, .text = "no"}}),
+                          Reply{.id = put.id, .result = Refusal{.reason = kind, .text = "no"}}),
                    "refusal-reason: ");
   }
 }
@@ -170,8 +170,7 @@ TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
   const Bytes put = kv::EncodeCommand(kv::Transact{.transaction = kv::PutTransaction("x", "v")});
   for (const Reason kind : {Reason::kOverloaded, Reason::kNoSpace, Reason::kNotLeader}) {
     Inject(leader_, &NodeListener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
-    const raft::ForwardReply refusal{
-        .number = 1, .refusal = static_cast<std::uint8_t>(kind), .text = "no"};
+    const raft::ForwardReply refusal{.number = 1, .refusal = kind, .text = "no"};
     EXPECT_VERDICT(Inject(leader_, &NodeListener::Sends, From(leader_, follower_, refusal), 1U),
                    "refusal-reason: ");
   }

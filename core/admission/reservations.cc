@@ -1,11 +1,11 @@
-#include "core/memory/queue.h"
+#include "core/admission/reservations.h"
 
 #include <algorithm>
 #include <utility>
 
 namespace lockstep {
 
-bool MemoryQueue::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
+bool Reservations::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
   if (bytes < large_bytes_) {
     return true;
   }
@@ -20,17 +20,17 @@ bool MemoryQueue::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
   if (has_memory && bytes <= 2 * admitted_bytes && !(has_exclusive_ && IsExclusive(lane, bytes))) {
     Reserve(id, lane, bytes);
     admitted_.at(id).admitted_bytes = admitted_bytes;
-  } else if (has_memory && Fits(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
+  } else if (has_memory && Fits(lane, bytes) && (was_admitted || !waiting_.Contains(lane))) {
     Reserve(id, lane, bytes);
   } else if (was_admitted) {
-    waiting_[lane].push_front({id, bytes});
+    waiting_.PushFront(lane, {id, bytes});
   } else {
-    waiting_[lane].push_back({id, bytes});
+    waiting_.PushBack(lane, {id, bytes});
   }
   return Holds(id);
 }
 
-void MemoryQueue::Resize(RequestId id, std::uint64_t bytes) {
+void Reservations::Resize(RequestId id, std::uint64_t bytes) {
   if (const auto share = admitted_.find(id); share != admitted_.end()) {
     const Lane lane = share->second.lane;
     Release(id);
@@ -38,42 +38,39 @@ void MemoryQueue::Resize(RequestId id, std::uint64_t bytes) {
   }
 }
 
-std::optional<RequestId> MemoryQueue::Next(const std::function<bool(RequestId)>& is_pending) {
-  auto turn = claimant_ ? waiting_.lower_bound(*claimant_) : waiting_.upper_bound(last_lane_);
-  if (std::exchange(claimant_, std::nullopt)) {
+std::optional<RequestId> Reservations::Next(const std::function<bool(RequestId)>& is_pending) {
+  if (std::exchange(has_claim_, false)) {
     ledger_->Claim(0);
   }
-  for (std::size_t left = waiting_.size(); left > 0; --left) {
-    turn = turn == waiting_.end() ? waiting_.begin() : turn;
-    const Lane lane = turn->first;
-    std::deque<Waiting>& queue = turn->second;
-    while (!queue.empty() && !is_pending(queue.front().id)) {
-      queue.pop_front();
+  const auto cost_of = [&](const Lane& lane, const Waiting& first) -> std::optional<std::uint64_t> {
+    if (!is_pending(first.id)) {
+      return 0;
     }
-    std::optional<RequestId> admitted;
-    if (!queue.empty() && Fits(lane, queue.front().bytes)) {
-      const auto [id, bytes] = queue.front();
-      if (HasMemory(lane, bytes)) {
-        Reserve(id, lane, bytes);
-      }
-      if (Holds(id) || bytes > Attainable(lane)) {
-        admitted = id;
-        queue.pop_front();
-      } else if (!ledger_->has_claim()) {
-        ledger_->Claim(bytes);
-        claimant_ = lane;
-      }
+    if (!Fits(lane, first.bytes)) {
+      return std::nullopt;
     }
-    turn = queue.empty() ? waiting_.erase(turn) : std::next(turn);
-    if (admitted.has_value()) {
-      last_lane_ = lane;
-      return admitted;
+    if (HasMemory(lane, first.bytes)) {
+      Reserve(first.id, lane, first.bytes);
+      return first.bytes;
+    }
+    if (first.bytes > Attainable(lane)) {
+      return 0;
+    }
+    if (!ledger_->has_claim()) {
+      ledger_->Claim(first.bytes);
+      has_claim_ = true;
+    }
+    return std::nullopt;
+  };
+  while (const std::optional<Waiting> next = waiting_.TakeFirst(cost_of)) {
+    if (is_pending(next->id)) {
+      return next->id;
     }
   }
   return std::nullopt;
 }
 
-void MemoryQueue::Release(RequestId id) {
+void Reservations::Release(RequestId id) {
   const auto share = admitted_.extract(id);
   if (share.empty()) {
     return;
@@ -87,17 +84,19 @@ void MemoryQueue::Release(RequestId id) {
   bytes_ += CountedBytesOf(lane.client);
 }
 
-bool MemoryQueue::has_starved_lane() const {
-  return std::any_of(waiting_.begin(), waiting_.end(),
-                     [this](const auto& each) { return BytesOf(each.first) == 0; });
+bool Reservations::has_starved_lane() const {
+  bool is_starved = false;
+  waiting_.VisitLanes(
+      [&](const Lane& lane, const auto&) { is_starved = is_starved || BytesOf(lane) == 0; });
+  return is_starved;
 }
 
-std::uint64_t MemoryQueue::BytesOf(const Lane& lane) const {
+std::uint64_t Reservations::BytesOf(const Lane& lane) const {
   const auto found = bytes_of_.find(lane);
   return found == bytes_of_.end() ? 0 : found->second;
 }
 
-std::uint64_t MemoryQueue::CountedBytesOf(std::uint64_t client) const {
+std::uint64_t Reservations::CountedBytesOf(std::uint64_t client) const {
   std::uint64_t bytes = 0;
   for (auto each = bytes_of_.lower_bound({.client = client});
        each != bytes_of_.end() && each->first.client == client; ++each) {
@@ -106,7 +105,7 @@ std::uint64_t MemoryQueue::CountedBytesOf(std::uint64_t client) const {
   return std::min(bytes, half());
 }
 
-bool MemoryQueue::Fits(const Lane& lane, std::uint64_t bytes) const {
+bool Reservations::Fits(const Lane& lane, std::uint64_t bytes) const {
   if (has_exclusive_ && IsExclusive(lane, bytes)) {
     return false;
   }
@@ -116,7 +115,7 @@ bool MemoryQueue::Fits(const Lane& lane, std::uint64_t bytes) const {
   return bytes_ < bytes_max_ && CountedBytesOf(lane.client) < half();
 }
 
-void MemoryQueue::Reserve(RequestId id, const Lane& lane, std::uint64_t bytes) {
+void Reservations::Reserve(RequestId id, const Lane& lane, std::uint64_t bytes) {
   bytes = std::max<std::uint64_t>(bytes, 1);
   admitted_[id] = {lane, bytes, MemoryHold(ledger_->meter(AccountOf(lane)), bytes)};
   has_exclusive_ |= IsExclusive(lane, bytes);

@@ -1,26 +1,26 @@
 // Reserves memory in the ledger for responses, from when their values are loaded until they are delivered. A response
-// that does not fit waits, and clients are served round-robin.
+// that does not fit waits, and clients take turns by bytes.
 //
-// The queue also has a cap, of which no client gets more than half. Slow clients can exhaust that, so each other client
+// There is also a cap, of which no client gets more than half. Slow clients can exhaust that, so each other client
 // may have one moderate response up to twice the cap, and one get up to three times.
 
-#ifndef LOCKSTEP_CORE_MEMORY_QUEUE_H_
-#define LOCKSTEP_CORE_MEMORY_QUEUE_H_
+#ifndef LOCKSTEP_CORE_ADMISSION_RESERVATIONS_H_
+#define LOCKSTEP_CORE_ADMISSION_RESERVATIONS_H_
 
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
 
+#include "core/admission/fair_queue.h"
 #include "core/admission/ledger.h"
 #include "core/types.h"
 
 namespace lockstep {
 
-class MemoryQueue {
+class Reservations {
  public:
   // Reads of one lane are admitted in order.
   struct Lane {
@@ -33,8 +33,8 @@ class MemoryQueue {
 
   // Responses of fewer than `large_bytes` never wait, and only one list at a time exceeds `exclusive_bytes`. A response
   // of any size may start while anything is left of the cap `bytes_max`. `ledger` must outlive this.
-  MemoryQueue(MemoryLedger* ledger, std::uint64_t bytes_max, std::uint64_t large_bytes,
-              std::uint64_t exclusive_bytes = 0)
+  Reservations(MemoryLedger* ledger, std::uint64_t bytes_max, std::uint64_t large_bytes,
+               std::uint64_t exclusive_bytes = 0)
       : ledger_(ledger),
         bytes_max_(bytes_max),
         large_bytes_(large_bytes),
@@ -45,7 +45,7 @@ class MemoryQueue {
   // Whether Admit() would return true for a new response.
   bool WouldAdmit(const Lane& lane, std::uint64_t bytes) const {
     return bytes < large_bytes_ ||
-           (Fits(lane, bytes) && HasMemory(lane, bytes) && !waiting_.contains(lane));
+           (Fits(lane, bytes) && HasMemory(lane, bytes) && !waiting_.Contains(lane));
   }
   // Reserves without any check. REQUIRES: !Holds(id).
   void Reserve(RequestId id, const Lane& lane, std::uint64_t bytes);
@@ -70,7 +70,7 @@ class MemoryQueue {
   bool has_waiting() const { return !waiting_.empty(); }
   // Whether a read waits only because of other lanes.
   bool has_starved_lane() const;
-  std::size_t size() const { return admitted_.size() + waiting_.size(); }
+  std::size_t size() const { return admitted_.size() + waiting_.lanes(); }
 
  private:
   struct Share {
@@ -95,7 +95,7 @@ class MemoryQueue {
   std::uint64_t half() const { return (bytes_max_ + 1) / 2; }
 
   MemoryLedger* ledger_;
-  std::optional<Lane> claimant_;  // its first response has the ledger's claim
+  bool has_claim_ = false;  // the ledger's claim is that of a response in waiting_
   std::uint64_t bytes_max_;
   std::uint64_t large_bytes_;
   std::uint64_t exclusive_bytes_;  // 0: no read is exclusive
@@ -103,10 +103,9 @@ class MemoryQueue {
   std::uint64_t bytes_ = 0;  // sum of CountedBytesOf()
   std::map<RequestId, Share> admitted_;
   std::map<Lane, std::uint64_t> bytes_of_;
-  std::map<Lane, std::deque<Waiting>> waiting_;  // none is empty
-  Lane last_lane_;                               // the lane served last
+  FairQueue<Lane, Waiting> waiting_;
 };
 
 }  // namespace lockstep
 
-#endif  // LOCKSTEP_CORE_MEMORY_QUEUE_H_
+#endif  // LOCKSTEP_CORE_ADMISSION_RESERVATIONS_H_

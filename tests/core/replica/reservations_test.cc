@@ -1,16 +1,16 @@
+#include "core/admission/reservations.h"
+
 #include <gtest/gtest.h>
 
 #include <cstdint>
 #include <optional>
 
-#include "core/memory/queue.h"
-
 namespace lockstep {
 namespace {
 
-class MemoryQueueTest : public testing::Test {
+class ReservationsTest : public testing::Test {
  protected:
-  bool Admit(std::uint64_t id, const MemoryQueue::Lane& lane, std::uint64_t bytes) {
+  bool Admit(std::uint64_t id, const Reservations::Lane& lane, std::uint64_t bytes) {
     return budget_.Admit({id}, lane, bytes);
   }
 
@@ -20,12 +20,12 @@ class MemoryQueueTest : public testing::Test {
 
   MemoryLedger unlimited_;
   MemoryLedger ledger_{6400, 0};  // lists may have 3400 bytes
-  MemoryQueue budget_{&unlimited_, 1000, 10};
+  Reservations budget_{&unlimited_, 1000, 10};
 };
 
-TEST_F(MemoryQueueTest, OneGetAtATimePassesTheListsOfItsClient) {
-  const MemoryQueue::Lane lists{.client = 1};
-  const MemoryQueue::Lane gets{.client = 1, .is_get = true};
+TEST_F(ReservationsTest, OneGetAtATimePassesTheListsOfItsClient) {
+  const Reservations::Lane lists{.client = 1};
+  const Reservations::Lane gets{.client = 1, .is_get = true};
   EXPECT_TRUE(Admit(1, lists, 600));
   EXPECT_FALSE(Admit(2, lists, 600));
   EXPECT_TRUE(Admit(3, gets, 400));
@@ -35,7 +35,7 @@ TEST_F(MemoryQueueTest, OneGetAtATimePassesTheListsOfItsClient) {
   EXPECT_EQ(Next(), std::nullopt);
 }
 
-TEST_F(MemoryQueueTest, AWriteTakesTurnsWithTheListsOfItsClient) {
+TEST_F(ReservationsTest, AWriteTakesTurnsWithTheListsOfItsClient) {
   ASSERT_TRUE(Admit(1, {.client = 1}, 600));
   ASSERT_FALSE(Admit(2, {.client = 1}, 600));
   ASSERT_FALSE(Admit(3, {.client = 1}, 600));
@@ -48,14 +48,14 @@ TEST_F(MemoryQueueTest, AWriteTakesTurnsWithTheListsOfItsClient) {
   EXPECT_EQ(Next(), std::nullopt);
 }
 
-TEST_F(MemoryQueueTest, AGetPassesTheListsOfAnyNumberOfClients) {
+TEST_F(ReservationsTest, AGetPassesTheListsOfAnyNumberOfClients) {
   for (std::uint64_t client = 1; client <= 20; ++client) {
     Admit(client, {.client = client}, 250);
   }
   EXPECT_TRUE(Admit(21, {.client = 21, .is_get = true}, 20));
 }
 
-TEST_F(MemoryQueueTest, ALaneStarvesOnlyBehindOthers) {
+TEST_F(ReservationsTest, ALaneStarvesOnlyBehindOthers) {
   ASSERT_TRUE(Admit(1, {.client = 1}, 600));
   ASSERT_FALSE(Admit(2, {.client = 1}, 600));
   ASSERT_TRUE(Admit(3, {.client = 2}, 600));
@@ -64,14 +64,14 @@ TEST_F(MemoryQueueTest, ALaneStarvesOnlyBehindOthers) {
   EXPECT_TRUE(budget_.has_starved_lane());
 }
 
-TEST_F(MemoryQueueTest, OneClientCannotTakeAllOfTheSmallestBudget) {
-  budget_ = MemoryQueue(&unlimited_, 2, 1);
+TEST_F(ReservationsTest, OneClientCannotTakeAllOfTheSmallestBudget) {
+  budget_ = Reservations(&unlimited_, 2, 1);
   ASSERT_TRUE(Admit(1, {.client = 1}, 100));
   EXPECT_TRUE(Admit(2, {.client = 2}, 100));
 }
 
-TEST_F(MemoryQueueTest, ExclusiveListsRunOneAtATimeAndDelayNoOtherRead) {
-  budget_ = MemoryQueue(&unlimited_, 1000, 10, /*exclusive_bytes=*/2000);
+TEST_F(ReservationsTest, ExclusiveListsRunOneAtATimeAndDelayNoOtherRead) {
+  budget_ = Reservations(&unlimited_, 1000, 10, /*exclusive_bytes=*/2000);
   EXPECT_TRUE(Admit(1, {.client = 1}, 2001));
   EXPECT_FALSE(Admit(2, {.client = 2}, 2001));
   EXPECT_TRUE(budget_.has_starved_lane());
@@ -87,7 +87,7 @@ TEST_F(MemoryQueueTest, ExclusiveListsRunOneAtATimeAndDelayNoOtherRead) {
   EXPECT_EQ(Next(), RequestId{3});
 }
 
-TEST_F(MemoryQueueTest, AListNeedsANewAdmissionForItsValues) {
+TEST_F(ReservationsTest, AListNeedsANewAdmissionForItsValues) {
   for (std::uint64_t id = 1; id <= 8; ++id) {
     ASSERT_TRUE(Admit(id, {.client = id}, 20));  // for the list's keys
   }
@@ -102,7 +102,7 @@ TEST_F(MemoryQueueTest, AListNeedsANewAdmissionForItsValues) {
   EXPECT_TRUE(Admit(3, {.client = 3}, 4100));
 }
 
-TEST_F(MemoryQueueTest, AListFillsItsClientsShareWhateverElseTheClientHeld) {
+TEST_F(ReservationsTest, AListFillsItsClientsShareWhateverElseTheClientHeld) {
   for (std::uint64_t id = 1; id <= 3; ++id) {
     ASSERT_TRUE(Admit(id, {.client = 1}, 20));
   }
@@ -112,15 +112,15 @@ TEST_F(MemoryQueueTest, AListFillsItsClientsShareWhateverElseTheClientHeld) {
   EXPECT_TRUE(Admit(4, {.client = 2}, 4000));
 }
 
-TEST_F(MemoryQueueTest, ACompleteReadKeepsOnlyItsResponse) {
+TEST_F(ReservationsTest, ACompleteReadKeepsOnlyItsResponse) {
   EXPECT_TRUE(Admit(1, {.client = 1}, 600));
   EXPECT_FALSE(Admit(2, {.client = 1}, 600));
   budget_.Resize({1}, 20);
   EXPECT_EQ(Next(), RequestId{2});
 }
 
-TEST_F(MemoryQueueTest, ListsBorrowWhatTheDataLeavesButNoMinimum) {
-  budget_ = MemoryQueue(&ledger_, 100'000, 10);
+TEST_F(ReservationsTest, ListsBorrowWhatTheDataLeavesButNoMinimum) {
+  budget_ = Reservations(&ledger_, 100'000, 10);
   const MemoryHold data(ledger_.meter(MemoryAccount::kData), 1000);
   EXPECT_EQ(budget_.Attainable({}), 2700U);
   EXPECT_TRUE(Admit(1, {.client = 1}, 2700));
@@ -132,8 +132,8 @@ TEST_F(MemoryQueueTest, ListsBorrowWhatTheDataLeavesButNoMinimum) {
   EXPECT_TRUE(ledger_.is_short());
 }
 
-TEST_F(MemoryQueueTest, SmallListsDoNotStarveALargeOne) {
-  budget_ = MemoryQueue(&ledger_, 100'000, 10);
+TEST_F(ReservationsTest, SmallListsDoNotStarveALargeOne) {
+  budget_ = Reservations(&ledger_, 100'000, 10);
   ASSERT_TRUE(Admit(1, {.client = 1}, 1000));
   ASSERT_FALSE(Admit(2, {.client = 3}, 3000));
   EXPECT_EQ(Next(), std::nullopt);
@@ -146,8 +146,8 @@ TEST_F(MemoryQueueTest, SmallListsDoNotStarveALargeOne) {
   EXPECT_FALSE(ledger_.is_short());
 }
 
-TEST_F(MemoryQueueTest, AListStopsWaitingOnceTheDataLeavesTooLittle) {
-  budget_ = MemoryQueue(&ledger_, 100'000, 10);
+TEST_F(ReservationsTest, AListStopsWaitingOnceTheDataLeavesTooLittle) {
+  budget_ = Reservations(&ledger_, 100'000, 10);
   ASSERT_TRUE(Admit(1, {.client = 1}, 1000));
   ASSERT_FALSE(Admit(2, {.client = 2}, 3000));
   const MemoryHold data(ledger_.meter(MemoryAccount::kData), 1000);
