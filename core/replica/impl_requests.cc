@@ -153,7 +153,7 @@ void Replica::Impl::Submit(Request&& request, Instant now) {
 void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirmed) {
   if (IsDisputed() && !IsServedInDispute(request)) {
     requests_.Refuse(request.id, Reason::kDataInconsistent, kDataInconsistent);
-  } else if (AwaitsFirstLeader()) {
+  } else if (AwaitsSkip()) {
     held_.Hold(std::move(request), requests_);
   } else if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.

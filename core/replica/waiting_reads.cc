@@ -53,7 +53,8 @@ Revision OldestNeeded(const kv::TransactionView& transaction, Revision oldest) {
 
 // The oldest revision that the read needs. Nullopt if it needs the machine as it is now.
 std::optional<Revision> OldestNeeded(const Read& read, const kv::Machine& machine) {
-  if (read.sessions || read.leases || read.lease || read.query) {
+  if (read.sessions || read.leases || read.lease || read.query ||
+      !machine.store().history().keeps_history()) {
     return std::nullopt;
   }
   const Revision oldest =

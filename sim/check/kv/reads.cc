@@ -278,7 +278,7 @@ class ReadChecker : public Checker {
     if (sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>())) {
       FailResult(node, result, ", but did not return the requested sessions of its state");
     }
-    const bool has_leases = machine.rules() < raft::kRulesWithRenewalsInMemory
+    const bool has_leases = machine.rules() < raft::kOldestServedVersion
                                 ? leases == LeasesFor(read, machine)
                                 : DifferOnlyByRenewals(leases, LeasesFor(read, machine));
     if (!has_leases || !std::ranges::is_sorted(leases, by_expiry) ||

@@ -386,11 +386,10 @@ class RefusalChecker : public Checker {
     if (command.has_value() && LeaderHasReason(*command, reason, pending.arrival)) {
       return true;
     }
-    // Followers forward from cluster version 4 on.
     const bool waits =
         pending.request.waits_for_leader && !administers &&
         (is_read ? std::get<Read>(pending.request.body).consistency != Consistency::kSerializable
-                 : pending.arrival.version >= raft::kRulesWithHistory);
+                 : pending.arrival.version >= raft::kOldestServedVersion);
     switch (reason) {
       case Reason::kNotLeader:
       case Reason::kStateUnconfirmed:

@@ -204,7 +204,7 @@ class StalledLogChecker : public Checker {
       const bool needs_no_disk =
           read != nullptr ||
           (std::holds_alternative<kv::RenewLease>(request.body) &&
-           RaftOf(node).membership().membership.rules >= raft::kRulesWithRenewalsInMemory);
+           RaftOf(node).membership().membership.rules >= raft::kOldestServedVersion);
       if (needs_no_disk && RaftOf(node).leader() != NodeId() && HasStoredAllCommitted(node)) {
         return;
       }
