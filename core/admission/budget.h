@@ -74,6 +74,24 @@ struct Budget {
   std::uint64_t http_uploads = std::min(limit / 16, 256 * kMiB);
   std::uint64_t json_streams = std::min(limit / 16, 256 * kMiB);
   std::uint64_t monitor_connections = std::min(limit / 16, 256 * kMiB);
+  std::uint64_t monitor_reserve = std::min(limit / 128, 8 * kMiB);
+
+  // ---- Parts of what an account can have now, which shrinks as the data grows
+
+  // Of the connections' account.
+  static constexpr std::uint64_t GreedyHost(std::uint64_t bytes) { return bytes / 8 * 7; }
+  static constexpr std::uint64_t HttpConnections(std::uint64_t bytes) { return bytes / 2; }
+  static constexpr std::uint64_t AnonymousConnections(std::uint64_t bytes) { return bytes / 3; }
+  // Of the requests' account. Uploads take turns well before requests are refused.
+  static constexpr std::uint64_t JsonRequests(std::uint64_t bytes) { return bytes / 4; }
+  static constexpr std::uint64_t UploadTurns(std::uint64_t bytes) { return bytes / 8; }
+  // Of the space for incomplete requests, for one connection. Interleaved uploads complete late.
+  static constexpr std::uint64_t InterleavedUploads(std::uint64_t bytes) { return bytes / 8; }
+  static constexpr std::uint64_t GrantedUploads(std::uint64_t bytes) {
+    return std::min(bytes / 64, 4 * kMiB - 1);
+  }
+  // Of the events' account.
+  static constexpr std::uint64_t UnreadEvents(std::uint64_t bytes) { return bytes / 2; }
 
   // ---- The allocator returns free pages at once from the first resident size on, until it is below the second.
 

@@ -327,7 +327,7 @@ void Watches::End(WatchStreamId id) {
 
 std::uint64_t Watches::AvailableMemory() const {
   const std::uint64_t used = ledger_.used(MemoryAccount::kEvents);
-  const std::uint64_t cap = ledger_.Attainable(MemoryAccount::kEvents) / 2;
+  const std::uint64_t cap = Budget::UnreadEvents(ledger_.Attainable(MemoryAccount::kEvents));
   return std::min(ledger_.Available(MemoryAccount::kEvents), cap - std::min(cap, used));
 }
 

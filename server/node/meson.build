@@ -1,6 +1,6 @@
 # The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
-foreach layer : ['base', 'rpc', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'standby', 'backup', 'native',
-    'etcd', 'membership', 'assembly']
+foreach layer : ['base', 'rpc', 'port', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'standby', 'backup',
+    'native', 'etcd', 'membership', 'assembly']
   subdir(layer)
 endforeach
 
@@ -8,7 +8,7 @@ node_deps = [core_dep, storage_dep, net_api_dep, etcd_proto_dep, absl_dep, depen
   dependency('nlohmann_json')]
 
 # What the tools share with a node.
-node_base_lib_src = node_base_src + node_rpc_src
+node_base_lib_src = node_base_src + node_rpc_src + node_port_src
 node_base_lib = static_library('node_base', node_base_lib_src, cpp_args : version_arg,
   include_directories : root_inc, dependencies : node_deps, override_options : unity)
 node_base_dep = declare_dependency(dependencies : node_deps, compile_args : version_arg, link_with : node_base_lib)

@@ -302,7 +302,8 @@ void RpcPort::Tick() {
       continue;
     }
     const bool is_stream = call->method->second.open != nullptr;
-    const std::optional<absl::StatusCode> code = options_.timeouts.Check(
+    const std::optional<absl::StatusCode> code = rpc::CheckUnreadCall(
+        options_.timeouts,
         {.idle = process_.Now() - call->last_read,
          .is_stream = is_stream,
          .is_over_budget = call->unsent != nullptr && call->unsent->is_over_budget(),

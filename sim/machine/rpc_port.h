@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "core/admission/ledger.h"
+#include "server/node/port/call_policy.h"
 #include "server/node/rpc/call.h"
-#include "server/node/rpc/call_policy.h"
 #include "sim/base/process.h"
 #include "sim/machine/rpc_network.h"
 

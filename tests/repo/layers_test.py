@@ -36,8 +36,8 @@ LAYERS = {
             'check/membership', 'check/liveness', 'report', 'drills', 'drills/switchover',
             'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'load', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
-    'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
-               'node/auth', 'node/standby', 'node/backup', 'node/native',
+    'server': ('node/base', 'node/rpc', 'node/port', 'node/etcd_files', 'node/inspect', 'node/datadir',
+               'node/runtime', 'node/auth', 'node/standby', 'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
                'tools/ctl/doctor', 'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl',
@@ -161,6 +161,18 @@ IMPORT_EXCEPTIONS = [
     ('sim', r'^world_processor_time\.cc', r'^clock_gettime$'),
 ]
 
+# Only one file divides the memory limit, or what the ledger leaves of it. The simulator may scale its own machines.
+BUDGET = 'core/admission/budget.h'
+FRACTION_OF_LIMIT = re.compile(
+    r'(\b(memory_bytes_max|ceiling_bytes)\b|(memory|ledger)\w*(\(\))?(\.|->)bytes_max\(\)|[bB]udget\w*(\([^()]*\))?\.limit\b|'
+    r'\b(Attainable|Available|Minimum)\([^()]*\))\s*(/(?!/)|>>|\*\s*\d)')
+
+# A decision in the shell would not be simulated. It may charge memory, and show the ledger in metrics.
+LEDGER_QUERY = re.compile(
+    r'(\.|->)(used|Minimum|IsBorrowing|Available|Attainable|Excess|IsOverdrawn|LentToResponses|has_limit|has_claim|'
+    r'is_short)\(')
+METRICS = 'server/shell/observe/metrics.cc'
+
 
 def source_files(root):
     for room in ROOMS:
@@ -241,6 +253,23 @@ def include_offences(root, room):
             why = offence_of_include(file, quoted, header)
             if why:
                 found.append(f'{file}:{number}: includes {header}: {why}')
+    return found
+
+
+def memory_offences(root: str) -> list[str]:
+    found = []
+    for file in source_files(root):
+        rules = []
+        if not file.startswith('sim/') and file != BUDGET:
+            rules.append((FRACTION_OF_LIMIT, f'takes a fraction of the memory limit, which only {BUDGET} may'))
+        if file.startswith('server/shell/') and file != METRICS:
+            rules.append((LEDGER_QUERY, 'queries the ledger: put the decision in server/node/'))
+        with open(os.path.join(root, file), encoding='utf-8') as source:
+            code = re.sub(r'//.*', '', source.read())
+        for pattern, why in rules:
+            for match in pattern.finditer(code):
+                line = code.count('\n', 0, match.start()) + 1
+                found.append(f'{file}:{line}: {why}')
     return found
 
 
@@ -390,6 +419,20 @@ PLANTED_INCLUDES = [
     ('server/shell/os/c.cc', '#include "server/tools/ctl/options.h"', True),
 ]
 
+# Likewise for the rules of memory.
+PLANTED_MEMORY = [
+    ('core/a.cc', 'return config.memory_bytes_max / 8;', True),
+    ('core/b.cc', 'return ledger_.Attainable(MemoryAccount::kEvents)\n / 2;', True),
+    ('core/c.cc', 'return memory().bytes_max() >> 3;', True),
+    ('core/d.cc', 'return ledger.budget().limit * 3 / 4;', True),
+    ('core/e.cc', 'return config.memory_bytes_max;  // memory_bytes_max / 8', False),
+    ('core/admission/budget.h', 'return memory_bytes_max / 8;', False),
+    ('server/node/port/a.cc', 'return memory.IsOverdrawn();', False),
+    ('server/shell/rpc/a.cc', 'return memory->IsOverdrawn();', True),
+    ('server/shell/rpc/b.cc', 'MemoryHold hold(memory->meter(account));', False),
+    ('server/shell/observe/metrics.cc', 'return ledger.used(account);', False),
+]
+
 # C functions that core must not import, each called in a planted sample.
 PLANTED_C = ('clock_gettime', 'gettimeofday', 'time', 'nanosleep', 'usleep', 'open', 'fopen', 'read',
              'write', 'socket', 'pthread_create', 'pthread_mutex_lock', 'getrandom', 'rand',
@@ -451,16 +494,16 @@ def compile_archive(compiler, folder, name, text):
     return archive
 
 
-def check_planted_includes(tap):
+def check_planted_lines(tap, name, planted, offences):
     with tempfile.TemporaryDirectory() as root:
-        for file, line, _ in PLANTED_INCLUDES:
+        for file, line, _ in planted:
             os.makedirs(os.path.dirname(os.path.join(root, file)), exist_ok=True)
             with open(os.path.join(root, file), 'w', encoding='utf-8') as out:
                 out.write(line + '\n')
-        found = {offence.split(':')[0] for room in ROOMS for offence in include_offences(root, room)}
-        tap.check('finds every planted include, and no harmless one', [
+        found = {offence.split(':')[0] for offence in offences(root)}
+        tap.check(f'finds every planted {name}, and no harmless one', [
             f'{file}: {line}: ' + ('not found' if bad else 'taken for an offence')
-            for file, line, bad in PLANTED_INCLUDES if bad != (file in found)])
+            for file, line, bad in planted if bad != (file in found)])
 
 
 def check_planted_symbols(tap, compiler):
@@ -514,6 +557,7 @@ def main():
     tap = Tap()
     for room in ROOMS:
         tap.check(f'{room} includes only what it may', include_offences(root, room))
+    tap.check('one file divides the memory limit, and the shell decides nothing by it', memory_offences(root))
     for binary in binaries:
         name = os.path.basename(binary)
         if name.endswith('.a'):
@@ -525,7 +569,9 @@ def main():
             needed = re.findall(r'NEEDED\s+(\S+)', run('objdump', '--private-headers', binary))
             tap.check(f'{name} is linked without gRPC',
                       [f'needs {library}' for library in needed if 'grpc' in library])
-    check_planted_includes(tap)
+    check_planted_lines(tap, 'include', PLANTED_INCLUDES,
+                        lambda folder: [each for room in ROOMS for each in include_offences(folder, room)])
+    check_planted_lines(tap, 'use of the memory limit', PLANTED_MEMORY, memory_offences)
     if compiler:
         check_planted_symbols(tap, compiler)
     return tap.finish()

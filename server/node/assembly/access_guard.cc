@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "server/node/etcd/errors.h"
-#include "server/node/rpc/call_policy.h"
+#include "server/node/port/call_policy.h"
 
 namespace lockstep::server {
 namespace {

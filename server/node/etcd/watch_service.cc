@@ -17,7 +17,7 @@
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/fields.h"
-#include "server/node/rpc/call_policy.h"
+#include "server/node/port/call_policy.h"
 
 namespace lockstep::server::etcd {
 namespace {

@@ -1,5 +1,4 @@
 node_rpc_src = files(
   'call.cc',
-  'call_policy.cc',
   'health.cc',
 )

@@ -169,8 +169,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.served = {
       .calls = settings.queued_requests_max + settings.core.limits.pending_requests_max,
       .bytes = settings.queued_request_bytes_max};
-  options.upload_budget_bytes = Budget(settings.memory_bytes_max).uploads;
-  options.buffer_budget_bytes = options.upload_budget_bytes;
+  options.SetBudget(Budget(settings.memory_bytes_max));
   options.connection_window = kClientConnectionWindow;
   options.admits_greedy = [this](int connection) {
     const bool admits =

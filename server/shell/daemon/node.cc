@@ -182,7 +182,8 @@ class Node::Impl {
     peers.methods = services_->PeerMethods();
     rpc::PortOptions clients;
     clients.memory = &runtime_->context().dispatcher->memory();
-    clients.anonymous.bytes_max = Budget(settings_.memory_bytes_max).anonymous_clients;
+    clients.anonymous_bytes_max = peers.anonymous_bytes_max =
+        Budget(settings_.memory_bytes_max).anonymous_clients;
     clients.anonymous.on_closed = [this](std::size_t connections) {
       log_.WriteLimited(LogLevel::kWarning, "anonymous", Seconds(10), "anonymous-clients-closed",
                         {Field("connections", connections)});

@@ -16,6 +16,7 @@
 #include "net/shell/mutex.h"
 #include "server/node/base/text.h"
 #include "server/node/etcd/errors.h"
+#include "server/node/port/http_policy.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/driver/driver.h"
 #include "server/shell/http/json_writer.h"
@@ -285,11 +286,9 @@ class Gateway::Outbox {
   // Counts `bytes` of requests until the client has taken all responses so far. False if they do not fit.
   bool Charge(std::size_t bytes) {
     const net::MutexLock lock(mutex_);
-    // Anybody can send them, since credentials are checked after the translation.
     const bool is_small = charged_.bytes() + bytes < kSmallCallBytes;
-    const std::uint64_t bytes_max = std::min<std::uint64_t>(
-        route_.pending_bytes_max, route_.ledger->Attainable(MemoryAccount::kRequests) / 4);
-    if (route_.pending->charged_bytes() >= (is_small ? 2 : 1) * bytes_max) {
+    if (!rpc::AdmitsJsonRequest(*route_.ledger, route_.pending->charged_bytes(),
+                                route_.pending_bytes_max, is_small)) {
       return false;
     }
     charged_.Resize(charged_.bytes() + bytes);

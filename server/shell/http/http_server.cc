@@ -22,23 +22,20 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/node/rpc/call_policy.h"
 #include "server/shell/http/websocket.h"
 #include "server/shell/rpc/socket.h"
 
 namespace lockstep::server {
 namespace {
 
-using Clock = std::chrono::steady_clock;
+Instant SteadyTime() {
+  return {std::chrono::nanoseconds(std::chrono::steady_clock::now().time_since_epoch()).count()};
+}
 
 // The default idle timeout. A monitor sends its request immediately.
 constexpr unsigned int kIdleSeconds = 5;
 // An API client may read slowly, and reuses its connection.
 constexpr unsigned int kApiIdleSeconds = 60;
-// An incomplete body of this age is evicted for newer ones if memory is short.
-constexpr std::chrono::seconds kBodyGrace{2};
-// A body up to this size counts as part of its connection.
-constexpr std::size_t kOwnBodyBytes = 16 << 10;
 
 // HttpLimits and the limit of open files come first.
 constexpr unsigned int kConnectionsMax = 1'000'000;
@@ -139,7 +136,7 @@ struct HttpServer::Request {
   MHD_Connection* handle = nullptr;
   Connection* connection = nullptr;
   std::string query;  // with its question mark; empty if there is none
-  Clock::time_point began;
+  Instant began;
   bool has_headers = false;
   bool is_for_api = false;
   bool is_for_page = false;  // it was submitted to the renderer
@@ -152,8 +149,8 @@ struct HttpServer::Request {
   std::unique_ptr<WebSocket> websocket;
   MHD_UpgradeResponseHandle* upgrade = nullptr;
 
-  Clock::time_point sending_since;  // if it is in sending_
-  Clock::time_point last_progress;  // likewise
+  Instant sending_since;  // if it is in sending_
+  Instant last_progress;  // likewise
 
   // The chunk being sent.
   std::string out;
@@ -184,10 +181,10 @@ struct HttpServer::Callbacks {
     request->handle = connection;
     request->connection = &self.connections_.at(DescriptorOf(connection));
     request->connection->request = request.get();
-    self.SetEvictable(*request->connection, true);
+    self.policy_.SetEvictable(request->connection->id(), true);
     const char* const query = std::strchr(target, '?');
     request->query = query == nullptr ? "" : query;
-    request->began = Clock::now();
+    request->began = SteadyTime();
     self.requests_.emplace(request->id, request.get());
     return request.release();
   }
@@ -261,7 +258,7 @@ struct HttpServer::Callbacks {
       Suspend(request);
       return MHD_YES;
     }
-    self.SetBytes(*request.connection, HttpLimits::kConnectionBytes + page->text.size());
+    self.policy_.SetExtraBytes(request.connection->id(), page->text.size());
     if (page->code != MHD_HTTP_NOT_FOUND && method != MHD_HTTP_METHOD_GET &&
         method != MHD_HTTP_METHOD_HEAD) {
       return QueuePage(
@@ -334,7 +331,7 @@ struct HttpServer::Callbacks {
       HttpRequest whole = RequestOf(request.handle, method, path, request.connection->peer);
       whole.body = self.ReleaseBody(request);
       whole.received.Update(request.received);
-      self.SetEvictable(*request.connection, false);
+      self.policy_.SetEvictable(request.connection->id(), false);
       request.response =
           self.api_.serve(std::move(whole), [&self, id = request.id] { self.Wake(id); });
       if (request.response->ends_with_client()) {
@@ -378,7 +375,7 @@ struct HttpServer::Callbacks {
       MHD_set_connection_option(request.handle, MHD_CONNECTION_OPTION_TIMEOUT,
                                 chunk->is_last ? kApiIdleSeconds : 0U);
     }
-    request.server->SetEvictable(*request.connection, chunk->is_last);
+    request.server->policy_.SetEvictable(request.connection->id(), chunk->is_last);
     return chunk->code;
   }
 
@@ -404,7 +401,7 @@ struct HttpServer::Callbacks {
     }
     const std::size_t filled = request.out.copy(to, capacity, request.sent);
     request.sent += filled;
-    request.last_progress = Clock::now();
+    request.last_progress = SteadyTime();
     return static_cast<ssize_t>(filled);
   }
 
@@ -503,7 +500,7 @@ void HttpServer::Loop() {
   pthread_setname_np(pthread_self(), "pages");
   while (ProcessInbox()) {
     MHD_run(daemon_);
-    EvictFor(0);
+    Evict(policy_.Evict());
     EndBlockingResponses();
     MHD_UNSIGNED_LONG_LONG rest = 0;
     const int wait = MHD_get_timeout(daemon_, &rest) == MHD_YES
@@ -518,7 +515,7 @@ void HttpServer::Loop() {
       const auto found = requests_.find(id);
       if (found != requests_.end()) {
         if ((events[static_cast<std::size_t>(i)].events & EPOLLOUT) != 0) {
-          found->second->last_progress = Clock::now();
+          found->second->last_progress = SteadyTime();
         }
         found->second->client_closed |=
             (events[static_cast<std::size_t>(i)].events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
@@ -537,27 +534,21 @@ void HttpServer::SetSending(Request& request, bool is_sending) {
   if (!is_sending) {
     sending_.erase(request.id);
   } else if (sending_.emplace(request.id, &request).second) {
-    request.sending_since = request.last_progress = Clock::now();
+    request.sending_since = request.last_progress = SteadyTime();
   }
 }
 
 void HttpServer::EndBlockingResponses() {
-  if (sending_.empty() || Clock::now() < next_timeout_update_) {
+  if (sending_.empty() || SteadyTime() < next_timeout_update_) {
     return;
   }
-  next_timeout_update_ = Clock::now() + std::chrono::milliseconds(100);
+  const Instant now = SteadyTime();
+  next_timeout_update_ = now + Milliseconds(100);
   for (const auto& [id, request] : sending_) {
-    const auto since = [](Clock::time_point time) {
-      return Duration{std::chrono::nanoseconds(Clock::now() - time).count()};
-    };
-    // Progress shows only when the socket's buffer drains, so all responses get the longer timeout of streams.
-    if (rpc::ReadTimeouts().Check({.idle = since(request->last_progress),
-                                   .is_stream = true,
-                                   .blocks_others = request->websocket != nullptr
-                                                        ? request->websocket->blocks_others()
-                                                        : request->response->blocks_others(),
-                                   .is_overdrawn = limits_.memory->IsOverdrawn(),
-                                   .behind = since(request->sending_since)})) {
+    if (policy_.MustEndResponse(now - request->last_progress, now - request->sending_since,
+                                request->websocket != nullptr
+                                    ? request->websocket->blocks_others()
+                                    : request->response->blocks_others())) {
       // It fails only for a connection that has ended, which libmicrohttpd closes too.
       static_cast<void>(shutdown(request->connection->descriptor, SHUT_RDWR));
     }
@@ -597,14 +588,15 @@ bool HttpServer::ProcessInbox() {
 
 void HttpServer::Add(Connection accepted) {
   const int descriptor = accepted.descriptor;
-  if (!EvictFor(HttpLimits::kConnectionBytes)) {
+  std::vector<rpc::HttpPolicy::Id> evicted = policy_.Open(accepted.id());
+  const bool is_refused = std::erase(evicted, accepted.id()) != 0;
+  Evict(evicted);
+  if (is_refused) {
     close(descriptor);
     limits_.on_refused();
     return;
   }
-  Connection& connection = connections_[descriptor] = std::move(accepted);
-  SetBytes(connection, HttpLimits::kConnectionBytes);
-  SetEvictable(connection, true);
+  connections_[descriptor] = std::move(accepted);
   // No page depends on the client's address, and a relayed connection has none.
   sockaddr_in dummy_address{};
   dummy_address.sin_family = AF_INET;
@@ -616,50 +608,24 @@ void HttpServer::Add(Connection accepted) {
 
 void HttpServer::Remove(int descriptor) {
   if (const auto found = connections_.find(descriptor); found != connections_.end()) {
-    SetBytes(found->second, 0);
-    SetEvictable(found->second, false);
+    policy_.Close(found->second.id());
     connections_.erase(found);
   }
 }
 
-void HttpServer::SetBytes(Connection& connection, std::size_t bytes) {
-  connection_memory_.Resize(connection_memory_.bytes() - connection.bytes);
-  connection.bytes = connection.is_evicted ? 0 : bytes;
-  connection_memory_.Resize(connection_memory_.bytes() + connection.bytes);
-}
-
-void HttpServer::SetEvictable(Connection& connection, bool is_evictable) {
-  if (connection.evictable) {
-    evictable_.erase(*connection.evictable);
-    connection.evictable.reset();
-  }
-  if (is_evictable && !connection.is_evicted) {
-    connection.evictable = evictable_.insert(evictable_.end(), &connection);
-  }
-}
-
-bool HttpServer::EvictFor(std::size_t bytes) {
-  const std::uint64_t bytes_max = std::min<std::uint64_t>(
-      limits_.connections_bytes_max, limits_.memory->Attainable(MemoryAccount::kConnections) / 2);
-  while (connection_memory_.bytes() + bytes > bytes_max) {
-    if (evictable_.empty()) {
-      return false;
-    }
-    Connection& victim = *evictable_.front();
+void HttpServer::Evict(const std::vector<rpc::HttpPolicy::Id>& connections) {
+  for (const rpc::HttpPolicy::Id id : connections) {
+    Connection& victim = connections_.at(static_cast<int>(id));
     victim.is_evicted = true;
-    SetBytes(victim, 0);
-    SetEvictable(victim, false);
     shutdown(victim.descriptor, SHUT_RDWR);
     if (victim.request != nullptr) {
       victim.request->client_closed = true;
       Continue(*victim.request);
     }
   }
-  return true;
 }
 
 void HttpServer::TakeBody(Request& request, std::string_view bytes) {
-  const Clock::time_point now = Clock::now();
   if (!request.received.ok()) {
     return;
   }
@@ -670,21 +636,16 @@ void HttpServer::TakeBody(Request& request, std::string_view bytes) {
     return;
   }
   request.body.append(bytes);
-  if (request.body.size() > kOwnBodyBytes) {
-    body_memory_.Resize(body_memory_.bytes() + (receiving_.emplace(request.id, &request).second
-                                                    ? request.body.size()
-                                                    : bytes.size()));
-  }
-  while (body_memory_.bytes() > limits_.receiving_bytes_max && receiving_.size() > 1) {
-    Request& oldest = *receiving_.begin()->second;
-    Request& victim = now - oldest.began > kBodyGrace ? oldest : *receiving_.rbegin()->second;
+  for (const std::uint64_t id :
+       policy_.ReceiveBody(request.id, request.body.size(), request.began, SteadyTime())) {
+    Request& victim = *requests_.at(id);
     victim.received = absl::ResourceExhaustedError("too many requests");
     ReleaseBody(victim);
   }
 }
 
 std::string HttpServer::ReleaseBody(Request& request) {
-  body_memory_.Resize(body_memory_.bytes() - receiving_.erase(request.id) * request.body.size());
+  policy_.ReleaseBody(request.id);
   return std::exchange(request.body, {});
 }
 
@@ -708,10 +669,10 @@ void HttpServer::Continue(Request& request) {
     MHD_upgrade_action(request.upgrade, MHD_UPGRADE_ACTION_CLOSE);
     return;
   }
-  if (websocket.has_call() == connection.evictable.has_value()) {
-    SetEvictable(connection, !websocket.has_call());
+  if (websocket.has_call() == policy_.IsEvictable(connection.id())) {
+    policy_.SetEvictable(connection.id(), !websocket.has_call());
   }
-  SetBytes(connection, HttpLimits::kConnectionBytes + websocket.input_bytes());
+  policy_.SetExtraBytes(connection.id(), websocket.input_bytes());
   SetSending(request, websocket.events() == EPOLLOUT);
   Await(request, websocket.events());
 }
@@ -738,8 +699,8 @@ void HttpServer::End(Request* request) {
   }
   SetSending(*request, false);
   connection.request = nullptr;
-  SetBytes(connection, HttpLimits::kConnectionBytes);
-  SetEvictable(connection, true);
+  policy_.SetExtraBytes(connection.id(), 0);
+  policy_.SetEvictable(connection.id(), true);
   ReleaseBody(*request);
   requests_.erase(request->id);
   delete request;

@@ -4,15 +4,12 @@
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -21,6 +18,7 @@
 
 #include "absl/status/statusor.h"
 #include "net/shell/mutex.h"
+#include "server/node/port/http_policy.h"
 #include "server/shell/http/page_renderer.h"
 #include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/port_memory.h"
@@ -30,18 +28,15 @@ struct MHD_Daemon;
 
 namespace lockstep::server {
 
+// See rpc::HttpPolicy.
 struct HttpLimits {
-  // The memory charged per connection: headers, buffers and a small body.
-  static constexpr std::size_t kConnectionBytes = 96 << 10;
+  static constexpr std::size_t kConnectionBytes = rpc::HttpPolicy::kConnectionBytes;
 
-  // The budget of all connections and their unread pages. Beyond it, the least recently used connection without a call
-  // in flight is closed. If there is none, new connections are refused.
   std::size_t connections_bytes_max = 16 << 20;
-  // The budget of all large bodies being received. One body is always allowed.
   std::size_t receiving_bytes_max = 16 << 20;
   // Called for each refused connection, on the server's thread.
   std::function<void()> on_refused = [] {};
-  MemoryLedger* memory = UnlimitedMemory();  // the two budgets are caps on its accounts
+  MemoryLedger* memory = UnlimitedMemory();
 };
 
 class HttpServer {
@@ -63,12 +58,12 @@ class HttpServer {
   struct Request;
   struct Callbacks;
   struct Connection {
+    rpc::HttpPolicy::Id id() const { return static_cast<rpc::HttpPolicy::Id>(descriptor); }
+
     int descriptor = -1;
     std::string peer;
     bool is_encrypted = false;
     Request* request = nullptr;
-    std::size_t bytes = 0;                                           // in connection_memory_
-    std::optional<std::list<Connection*>::iterator> evictable = {};  // its place in evictable_
     bool is_evicted = false;
   };
 
@@ -88,13 +83,8 @@ class HttpServer {
   bool ProcessInbox();
   void Add(Connection accepted);
   void Remove(int descriptor);
-  void SetBytes(Connection& connection, std::size_t bytes);
-  // An evictable connection becomes the most recently used one.
-  void SetEvictable(Connection& connection, bool is_evictable);
-  // Evicts connections until `bytes` more fit. Returns whether they do.
-  bool EvictFor(std::size_t bytes);
+  void Evict(const std::vector<rpc::HttpPolicy::Id>& connections);
 
-  // Appends to the request's body. A slow upload ends only if others need its memory.
   void TakeBody(Request& request, std::string_view bytes);
   // Moves the body out, and releases its charge.
   std::string ReleaseBody(Request& request);
@@ -118,14 +108,12 @@ class HttpServer {
 
   // The server's thread only.
   std::unordered_map<int, Connection> connections_;  // by descriptor
-  std::list<Connection*> evictable_;                 // the least recently used first
-  MemoryHold connection_memory_{limits_.memory->meter(MemoryAccount::kConnections)};
+  rpc::HttpPolicy policy_{limits_.connections_bytes_max, limits_.receiving_bytes_max,
+                          limits_.memory};
   std::unordered_map<std::uint64_t, Request*> requests_;
   std::uint64_t last_request_ = 0;
-  std::map<std::uint64_t, Request*> receiving_;  // those with a large body, the oldest first
-  MemoryHold body_memory_{limits_.memory->meter(MemoryAccount::kRequests)};
   std::map<std::uint64_t, Request*> sending_;  // those whose response may be unread
-  std::chrono::steady_clock::time_point next_timeout_update_;
+  Instant next_timeout_update_;
 
   std::unique_ptr<PageRenderer> renderer_;
   std::thread thread_;

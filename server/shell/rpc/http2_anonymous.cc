@@ -1,8 +1,5 @@
-// Http2Connection: the limits of an anonymous connection (anonymous.h).
-//
-// Input stops after the headers of a call until its credentials are checked. If they are valid, the connection is no
-// longer anonymous. If not, the call is refused with the check's error before its messages are read. A few small ones
-// are still passed on, so that an ordinary client gets its method's own response.
+// Http2Connection: an anonymous connection (server/node/port/call_policy.h). Input stops after the headers of a call until
+// its credentials are checked.
 
 #include <algorithm>
 #include <cstddef>
@@ -21,9 +18,6 @@ namespace {
 
 // A header of a few bytes can stand for 4 KiB, so a turn is limited by frames and not by bytes.
 constexpr int kAnonymousPiecesPerTurn = 64;
-
-// Limits the credential checks and page requests of all connections, since these outlive a closed connection.
-constexpr long kAnonymousCallsMax = 1024;
 
 // Charged for the objects of a stream and its call.
 constexpr std::size_t kAnonymousStreamBytes = 8 << 10;
@@ -61,8 +55,8 @@ std::size_t Http2Connection::CountBytes() const {
                  ? kAnonymousMessageBytesMax
                  : std::min<std::size_t>(stream->prefix.length, kAnonymousMessageBytesMax);
     // Buffers grow by doubling, and a request may be copied when it is parsed.
-    bytes += kAnonymousStreamBytes + 2 * stream->header_bytes + 4 * stream->receiving +
-             stream->out.capacity() + stream->unencoded_bytes;
+    bytes += kAnonymousStreamBytes + 2 * stream->header_bytes +
+             4 * stream->account.receiving_bytes + stream->out.capacity() + stream->unencoded_bytes;
   }
   return bytes;
 }
@@ -74,11 +68,6 @@ std::size_t Http2Connection::NextPieceBytes(int pieces_taken) const {
   return !is_anonymous()                          ? std::string_view::npos
          : pieces_taken < kAnonymousPiecesPerTurn ? filter_.bytes_to_boundary()
                                                   : 0;
-}
-
-std::shared_ptr<void> Http2Connection::TakeAnonymousTicket() const {
-  const std::shared_ptr<void>& ticket = usage_.anonymous_ticket;
-  return ticket.use_count() <= kAnonymousCallsMax ? ticket : nullptr;
 }
 
 void Http2Connection::CheckCredentials(Stream& stream) {
@@ -94,9 +83,9 @@ void Http2Connection::CheckCredentials(Stream& stream) {
     BeginCall(stream);
     return;
   }
-  std::shared_ptr<void> ticket = TakeAnonymousTicket();
+  std::shared_ptr<void> ticket = policy_.TakeCheckTicket();
   if (ticket == nullptr) {
-    stream.denial = TooManyAnonymousCalls();
+    stream.account.denial = TooManyAnonymousCalls();
     BeginCall(stream);
     return;
   }
@@ -127,7 +116,7 @@ void Http2Connection::EndCheck(Status verdict) {
   if (stream == nullptr || stream->ignores_input) {
     return;
   }
-  stream->denial = std::move(verdict);
+  stream->account.denial = std::move(verdict);
   BeginCall(*stream);
   if (stream->half_closed) {
     EndRequest(*stream);
@@ -138,24 +127,16 @@ Status Http2Connection::AdmitAnonymous(const Stream& stream, std::size_t bytes) 
   if (!is_anonymous()) {
     return {};
   }
-  if (stream.denial.ok()) {
-    return bytes <= kAnonymousMessageBytesMax ? Status()
-                                              : Status{.code = absl::StatusCode::kInvalidArgument,
-                                                       .text = "etcdserver: request is too large"};
-  }
-  if (bytes > kAnonymousMessageBytesMax) {
-    return stream.denial;
-  }
-  const bool is_watch = stream.is_exchange() && stream.method->access == Access::kKnownToken;
-  // A denied watch stream stays open. Such streams must leave capacity for the login that follows.
-  if (is_watch && stream.exchange == nullptr && streams_.size() > kAnonymousStreamsMax / 2) {
-    return stream.TemporaryError(stream.denial.code, stream.denial.text);
-  }
-  const net::MutexLock lock(usage_.mutex);
-  return usage_.denied_requests.Admit({.bytes = bytes + stream.metadata_bytes(),
-                                       .is_watch = is_watch,
-                                       .is_first = stream.messages == 0},
-                                      stream.denial, now_);
+  SharedUsage& usage = *dependencies_.usage;
+  const net::MutexLock lock(usage.mutex);
+  return policy_.AdmitAnonymous(
+      stream.account,
+      {.bytes = bytes,
+       .metadata_bytes = stream.metadata_bytes(),
+       .is_watch = stream.is_exchange() && stream.method->access == Access::kKnownToken,
+       .opens_stream = stream.exchange == nullptr,
+       .is_first = stream.messages == 0},
+      usage.denied_requests, now_);
 }
 
 }  // namespace lockstep::server::rpc

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "core/assert.h"
-#include "server/shell/rpc/anonymous.h"
+#include "server/shell/rpc/counted_allocators.h"
 #include "server/shell/rpc/http2_connection.h"
 #include "server/shell/rpc/http2_stream.h"
 

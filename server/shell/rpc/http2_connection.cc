@@ -22,24 +22,10 @@ constexpr std::size_t kHeaderOverhead = 32;  // RFC 9113, 6.5.2
 constexpr std::size_t kUsualHeaders = 6;
 constexpr std::size_t kPathMax = 256;  // for plain HTTP
 
-// Limits the calls in flight per connection, so that one busy client does not starve the others.
-constexpr std::size_t kServedMax = 2048;
-
-// A connection may open this many streams even beyond the port's limit.
-constexpr std::size_t kGuaranteedStreams = 100;
-
 // The burst and rate of useless frames that are tolerated. gRPC's own clients ping after every few responses.
 constexpr int kAbuseScoreMax = 10'000;
 constexpr int kAbuseDecayPerSecond = 500;
 constexpr int kControlFramesPerCall = 2;  // as gRPC's clients send them
-
-// See BeginLargeRequest(). A request is large if it exceeds a narrow window.
-constexpr std::uint32_t kNarrowWindow = 16 << 10;
-constexpr std::size_t kLargeRequestShare = 8;
-constexpr std::size_t kGrantedBytes = 4 << 20;
-
-// The charge of a stream covers a request of this size.
-constexpr std::size_t kTinyRequestBytes = 1 << 10;
 
 constexpr std::size_t kMessageReserveBytes = 16 << 10;
 
@@ -81,13 +67,8 @@ Http2Connection::Http2Connection(std::uint64_t id, std::string peer, Dependencie
 }
 
 Http2Connection::~Http2Connection() {
-  for (auto& [id, stream] : streams_) {
-    ReleaseReceived(*stream, stream->receiving);
-  }
   last_found_ = nullptr;
   streams_.clear();
-  usage_.busy_connections -= serving_ > 0 ? 1 : 0;
-  usage_.serving_bytes -= serving_bytes_;
   nghttp2_session_del(session_);
 }
 
@@ -158,14 +139,15 @@ void Http2Connection::AdvanceTo(Instant now) {
 
 Instant Http2Connection::Tick(Instant now) {
   AdvanceTo(now);
-  const bool over_budget = is_over_budget();
+  const bool are_buffers_full =
+      policy_.AreBuffersFull(!streams_are_writable() && !unblocked_.empty());
   Instant next = Instant::Never();
   for (auto& [id, stream] : streams_) {
     if (now >= stream->deadline && !stream->ignores_input) {
       RespondError(*stream, {absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"});
     }
-    EndIfUnread(*stream, over_budget);
-    EndIfIncomplete(*stream, over_budget);
+    EndIfUnread(*stream, are_buffers_full);
+    EndIfIncomplete(*stream, are_buffers_full);
     stream->QueueIfUnblocked();
     next = std::min(next, stream->may_stall() ? now : stream->deadline);
   }
@@ -197,7 +179,7 @@ Http2Connection::Stream* Http2Connection::Find(std::int32_t id) {
 // Receiving requests.
 
 bool Http2Connection::BeginStream(std::int32_t id) {
-  if (usage_.streams >= dependencies_.streams_max && streams_.size() >= kGuaranteedStreams) {
+  if (!policy_.TryOpen()) {
     abuse_score_ += kResetPenalty;
     return false;
   }
@@ -233,6 +215,8 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
     if (last_method_ != nullptr) {
       stream.method = &last_method_->second;
       stream.method_path = last_method_->first;
+      stream.account.is_stream = stream.method->open != nullptr;
+      stream.account.is_login = stream.method_path == kLoginMethod;
     } else if (value.size() <= kPathMax) {
       stream.path = std::string(value);
       if (std::string path = stream.path.substr(0, stream.path.find('?'));
@@ -385,9 +369,7 @@ void Http2Connection::HandleData(Stream& stream, std::string_view data) {
         RespondError(stream, std::move(refusal));
         break;
       }
-      if (stream.exchange == nullptr && Prefix::kBytes + stream.prefix.length > kNarrowWindow) {
-        BeginLargeRequest(stream);
-      }
+      policy_.BeginMessage(stream.account, stream.prefix.length);
       // A client may claim what it never sends, so only what has arrived counts.
       stream.message.reserve(
           std::min<std::size_t>(stream.prefix.length, is_anonymous() ? 0 : kMessageReserveBytes));
@@ -402,93 +384,33 @@ void Http2Connection::HandleData(Stream& stream, std::string_view data) {
       HandleMessage(stream);
     }
   }
-  if (!has_narrow_windows_ || !stream.is_large) {
+  if (!policy_.WithholdsWindow(stream.account)) {
     nghttp2_session_consume_stream(session_, stream.id, length);
   }
 }
 
-void Http2Connection::BeginLargeRequest(Stream& stream) {
-  stream.is_large = true;
-  large_requests_.emplace(stream.id, &stream);
-  large_request_bytes_ += stream.prefix.length;
-  // Interleaved requests complete late, so they may take only a part of the memory that is left.
-  const std::size_t left =
-      dependencies_.receiving_bytes_max -
-      std::min(dependencies_.receiving_bytes_max, usage_.receiving_bytes.load());
-  if (large_requests_.size() > 1 && large_request_bytes_ > left / kLargeRequestShare &&
-      !std::exchange(has_narrow_windows_, true)) {
-    SetStreamWindow(kNarrowWindow);
-  }
-  GrantWindows();
-}
-
-void Http2Connection::EndLargeRequest(Stream& stream) {
-  if (!std::exchange(stream.is_large, false)) {
-    return;
-  }
-  large_requests_.erase(stream.id);
-  large_request_bytes_ -= stream.prefix.length;
-  if (large_requests_.empty() && std::exchange(has_narrow_windows_, false)) {
-    SetStreamWindow(dependencies_.stream_window);
-  }
-  GrantWindows();
-}
-
-void Http2Connection::GrantWindows() {
-  std::size_t granted = 0;
-  for (const auto& [id, stream] : large_requests_) {
-    if (!has_narrow_windows_ ||
-        granted > std::min(kGrantedBytes - 1, dependencies_.receiving_bytes_max / 64)) {
-      return;
-    }
-    granted += stream->prefix.length;
-    if (!std::exchange(stream->is_granted, true)) {
-      stream->last_progress = now_;
-      nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, id,
-                                   static_cast<std::int32_t>(stream->prefix.length));
-    }
-  }
-}
-
-void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
-  const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, bytes};
+void Http2Connection::SetNarrowWindows(bool is_narrow) {
+  const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
+                                         is_narrow ? kNarrowWindow : dependencies_.stream_window};
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, &window, 1);
 }
 
-bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
-  const std::size_t all = usage_.receiving_bytes;
-  const std::size_t max = dependencies_.receiving_bytes_max;
-  const bool is_tiny = std::max<std::size_t>(bytes, stream.prefix.length) <= kTinyRequestBytes;
-  // A small request that arrives whole is served even when others have filled the buffers.
-  const bool is_guaranteed =
-      waiting_.empty() && stream.receiving == 0 && bytes == stream.prefix.length &&
-      bytes <= kNarrowWindow &&
-      (is_tiny ? streams_.size() <= kGuaranteedStreams || all / 2 < max : all / 5 * 4 < max);
-  // Large requests wait for their turn instead.
-  const bool exceeds_served = stream.exchange == nullptr && !is_tiny &&
-                              Prefix::kBytes + stream.prefix.length <= kNarrowWindow &&
-                              usage_.serving_bytes > dependencies_.serving_bytes_max;
-  if (exceeds_served || (all != stream.receiving && all + bytes > max && !is_guaranteed)) {
-    RespondError(stream, stream.TemporaryError(absl::StatusCode::kResourceExhausted,
-                                               absl::StrCat("too many requests in flight: ",
-                                                            all + usage_.serving_bytes, " bytes")));
-    return false;
-  }
-  usage_.receiving_bytes += bytes;
-  stream.receiving += bytes;
-  return true;
+void Http2Connection::GrantWindow(std::int32_t id, std::size_t bytes) {
+  streams_.at(id)->last_progress = now_;
+  nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, id, static_cast<std::int32_t>(bytes));
 }
 
-void Http2Connection::ReleaseReceived(Stream& stream, std::size_t bytes) {
-  if (bytes != 0) {
-    usage_.receiving_bytes -= bytes;
-    stream.receiving -= bytes;
+bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
+  if (policy_.TryReceive(stream.account, bytes)) {
+    return true;
   }
+  RespondError(stream, policy_.Refusal(stream.account));
+  return false;
 }
 
 void Http2Connection::HandleMessage(Stream& stream) {
   stream.prefix_size = 0;
-  EndLargeRequest(stream);
+  policy_.EndMessage(stream.account);
   std::string message = std::exchange(stream.message, {});
   if (stream.prefix.compressed) {
     if (stream.encoding != Stream::Encoding::kKnown) {
@@ -502,8 +424,8 @@ void Http2Connection::HandleMessage(Stream& stream) {
     }
     absl::StatusOr<std::string> plain = Decompress(
         message, is_anonymous() ? kAnonymousMessageBytesMax : dependencies_.message_bytes_max);
-    if (!plain.ok() && is_anonymous() && !stream.denial.ok()) {
-      RespondError(stream, stream.denial);
+    if (!plain.ok() && is_anonymous() && !stream.account.denial.ok()) {
+      RespondError(stream, stream.account.denial);
       return;
     }
     if (!plain.ok()) {
@@ -517,14 +439,14 @@ void Http2Connection::HandleMessage(Stream& stream) {
   }
   ++stream.messages;
   if (stream.exchange != nullptr) {
-    ReleaseReceived(stream, stream.prefix.length);
+    policy_.Release(stream.account, stream.prefix.length);
     stream.exchange->OnMessage(std::move(message));
   } else if (stream.messages > 1) {
     RespondError(stream, {absl::StatusCode::kUnimplemented,
                           "this method takes one request message, but received more"});
   } else {
     // A request may wait here for long, so charge its decompressed size.
-    ReleaseReceived(stream, stream.prefix.length);
+    policy_.Release(stream.account, stream.prefix.length);
     if (ChargeReceived(stream, message.size())) {
       stream.call->request = std::move(message);
       stream.call->began = now_;  // flow control may have held it back
@@ -553,39 +475,21 @@ void Http2Connection::EndRequest(Stream& stream) {
   } else if (stream.messages == 0) {
     RespondError(stream, {absl::StatusCode::kUnimplemented,
                           "this method takes one request message, but received none"});
-  } else if (waiting_.empty() && CanServe()) {
+  } else if (policy_.ServesNow(stream.account)) {
     Serve(stream);
-  } else {
-    waiting_.push_back(stream.id);
   }
-}
-
-bool Http2Connection::CanServe() const {
-  const std::size_t shares = std::max<std::size_t>(usage_.busy_connections, 2);
-  const bool has_share = serving_ < kServedMax && serving_ * shares < dependencies_.served.calls &&
-                         serving_bytes_ * shares < dependencies_.served.bytes;
-  return (serving_ == 0 || has_share) && unsent_unary_bytes_ <= kUnsentUnaryBytesMax;
-}
-
-bool Http2Connection::streams_are_writable() const {
-  return unsent_stream_bytes_ <= (is_anonymous() ? kAnonymousUnsentMax : kUnsentStreamBytesMax);
 }
 
 void Http2Connection::OpenWindow(std::size_t bytes) {
   withheld_window_ += bytes;
-  if (waiting_.empty() && withheld_window_ != 0) {
+  if (!policy_.has_waiting() && withheld_window_ != 0) {
     nghttp2_session_consume_connection(session_, std::exchange(withheld_window_, 0));
   }
 }
 
 void Http2Connection::Serve(Stream& stream) {
-  ReleaseReceived(stream, stream.receiving);
-  if (serving_++ == 0) {
-    ++usage_.busy_connections;
-  }
   stream.call->request_bytes = stream.call->request.size();
-  serving_bytes_ += stream.call->request_bytes;
-  usage_.serving_bytes += stream.call->request_bytes;
+  policy_.BeginServing(stream.account, stream.call->request_bytes);
   // The stream may be closed before the call returns.
   const Method& method = *stream.method;
   stream.call->counted.emplace(method.counts);
@@ -594,20 +498,16 @@ void Http2Connection::Serve(Stream& stream) {
 
 bool Http2Connection::ServeWaiting() {
   bool served = false;
-  while (!waiting_.empty()) {
-    Stream* const stream = Find(waiting_.front());
-    if (stream != nullptr && !CanServe()) {
-      break;
-    }
-    waiting_.pop_front();  // first, because Serve() may reenter this function
-    if (stream != nullptr && !stream->ignores_input) {
+  const auto is_open = [this](std::int32_t id) { return Find(id) != nullptr; };
+  // Serve() may reenter this function.
+  while (const std::optional<std::int32_t> id = policy_.TakeWaiting(is_open)) {
+    if (Stream* const stream = Find(*id); stream != nullptr && !stream->ignores_input) {
       Serve(*stream);
     }
     served = true;
   }
   OpenWindow(0);
-  while (page_stream_ == 0 && unsent_unary_bytes_ <= kUnsentUnaryBytesMax &&
-         !waiting_pages_.empty()) {
+  while (page_stream_ == 0 && policy_.AcceptsResponses() && !waiting_pages_.empty()) {
     Stream* const stream = Find(waiting_pages_.front());
     waiting_pages_.pop_front();
     if (stream != nullptr) {
@@ -629,7 +529,7 @@ bool Http2Connection::ServeWaiting() {
     }
     if (!stream->buffered_input.empty()) {
       const std::string buffered_input = std::exchange(stream->buffered_input, {});
-      ReleaseReceived(*stream, buffered_input.size());
+      policy_.Release(stream->account, buffered_input.size());
       HandleData(*stream, buffered_input);
       if (stream->half_closed && stream->buffered_input.empty()) {
         EndRequest(*stream);
@@ -645,8 +545,7 @@ void Http2Connection::EndStream(std::int32_t id) {
   if (found == streams_.end()) {
     return;
   }
-  ReleaseReceived(*found->second, found->second->receiving);
-  EndLargeRequest(*found->second);
+  policy_.DropRequest(found->second->account);
   if (current_ == found->second.get()) {
     current_ = nullptr;
   }

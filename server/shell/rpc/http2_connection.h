@@ -1,19 +1,17 @@
 // The server side of gRPC on one HTTP/2 connection, without the socket. It turns received bytes into calls, and
 // completed calls into bytes to send. Malformed input can at worst close this connection.
 //
-// A connection belongs to one event loop of its port. It is "anonymous", and has tight limits, until it presents the
-// credentials that the port requires.
+// A connection belongs to one event loop of its port. CallPolicy decides which of its calls are served, held back,
+// refused or ended.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
 
 #include <nghttp2/nghttp2.h>
 
-#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -24,53 +22,36 @@
 #include "absl/container/flat_hash_map.h"
 #include "core/types.h"
 #include "net/shell/mutex.h"
+#include "server/node/port/call_policy.h"
 #include "server/node/rpc/call.h"
-#include "server/node/rpc/call_policy.h"
-#include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/frame_filter.h"
 #include "server/shell/rpc/http_api.h"
 
 namespace lockstep::server::rpc {
 
-// Unary calls that a port serves at the same time, and the bytes of their requests. The busy connections get equal
-// shares, each at most half and at least one call. Further requests wait, and flow control holds their client back.
-struct ServedLimits {
-  std::size_t calls = 20'000;
-  std::size_t bytes = 256 << 20;
+// How a port identifies its clients. The functions are called on the thread of the connection's loop.
+struct AnonymousOptions {
+  std::function<bool()> requires_credentials = [] { return false; };
+  // Completes the call with OK if its metadata proves a user, and else with the error for the method `path`.
+  // Null: no method of the port needs a user.
+  std::function<void(std::string_view path, std::unique_ptr<Call> call)> check = nullptr;
+  // Reports connections that were closed to stay within PortLimits::anonymous_bytes_max.
+  std::function<void(std::size_t connections)> on_closed = [](std::size_t) {};
 };
 
 // The options that all connections of a port share.
-struct ConnectionOptions {
+struct ConnectionOptions : PortLimits {
   Methods methods;
   // Renders pages that are requested over HTTP/2. Called on other threads.
   Pages pages = nullptr;
   HttpApi api = {};  // the JSON gateway
-  // The maximum size of a request message.
-  std::size_t message_bytes_max = 4 << 20;
-  // Limits the total size of requests being received. One request is always allowed.
-  std::size_t receiving_bytes_max = 256 << 20;
-  // Incomplete requests and the unread responses of finished calls time out only while they total this much.
-  std::size_t buffer_budget_bytes = 0;
   // The initial HTTP/2 flow-control windows.
   std::uint32_t stream_window = 1 << 20;
   std::int32_t connection_window = 64 << 20;
-  ServedLimits served = {};
-  AnonymousPolicy anonymous = {};  // limits connections that lack required credentials
+  AnonymousOptions anonymous = {};
 };
 
-// What all connections of a port hold, on all its loops. A check and the charge that follows are not one atomic step, so
-// each loop may exceed a limit by one piece of input.
-struct PortUsage {
-  std::size_t request_bytes() const { return receiving_bytes + serving_bytes; }
-
-  std::atomic<std::size_t> receiving_bytes = 0;
-  std::atomic<std::size_t> finished_bytes = 0;    // the unsent responses of finished calls
-  std::atomic<std::size_t> busy_connections = 0;  // connections with calls being served
-  std::atomic<std::size_t> serving_bytes = 0;     // the size of those calls' requests
-  std::atomic<std::size_t> streams = 0;
-
-  // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.
-  const std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
+struct SharedUsage : PortUsage {
   net::Mutex mutex;
   DeniedRequestAllowance denied_requests ABSL_GUARDED_BY(mutex);
 };
@@ -80,22 +61,15 @@ struct Dependencies : ConnectionOptions {
   // Schedules Http2Connection::Wake(). Thread-safe.
   std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
   CallReturn* returns = nullptr;  // receives served calls, and passes them to Respond()
-  std::shared_ptr<PortUsage> usage = std::make_shared<PortUsage>();
+  std::shared_ptr<SharedUsage> usage = std::make_shared<SharedUsage>();
   Instant now;  // Receive() and Tick() set it too
-  // Beyond this much of PortUsage::serving_bytes, only tiny requests and large ones are accepted.
-  std::size_t serving_bytes_max = SIZE_MAX;
-  // Slow readers must then return their memory, as paused ones must.
-  bool is_memory_overdrawn = false;
-
-  // Limits the open streams of all connections. Each connection is always allowed a few.
-  std::size_t streams_max = 100'000;
 
   // IDs of connections that have new output, perhaps without any input. The port calls TakeOutput() on them and clears
   // the list.
   std::vector<std::uint64_t> pending_output;
 };
 
-class Http2Connection {
+class Http2Connection final : private FlowControl {
  public:
   // `id` identifies the connection when calls are routed back to it, and `peer` is the client's address. `dependencies`
   // must outlive the connection.
@@ -115,19 +89,19 @@ class Http2Connection {
   // of TakeOutput() and close the connection.
   bool Receive(std::string_view bytes, Instant now);
 
-  // Whether the port requires credentials that this client has not presented yet (anonymous.h).
+  // Whether the port requires credentials that this client has not presented yet.
   bool is_anonymous() const;
   // Whether a credential check is in flight. Receive() only buffers input until Respond() gets the result.
   bool is_paused() const { return checking_stream_ != 0; }
   // Whether Receive() has buffered input, and should be called again even without new bytes.
   bool has_input() const { return !input_.empty() && !is_paused(); }
-  // The announced size of the large requests that have not arrived completely.
-  std::size_t large_request_bytes() const { return large_request_bytes_; }
+  // See CallPolicy::upload_bytes().
+  std::size_t upload_bytes() const { return policy_.upload_bytes(); }
   // Estimates the connection's memory, in time linear in the number of streams.
   std::size_t CountBytes() const;
   // The same without requests and responses, in constant time.
   std::size_t lasting_bytes() const {
-    return static_cast<std::size_t>(session_bytes_) + input_.capacity() + streams_.size() * 2048;
+    return static_cast<std::size_t>(session_bytes_) + input_.capacity() + policy_.open_call_bytes();
   }
 
   // Queues the response of a completed call. Drops it if the client has cancelled the call.
@@ -154,7 +128,7 @@ class Http2Connection {
   // Whether the client has made a call, and is not anonymous.
   bool is_established() const;
   // Returns the response bytes that wait for the client.
-  std::size_t unsent_bytes() const { return unsent_unary_bytes_ + unsent_stream_bytes_; }
+  std::size_t unsent_bytes() const { return policy_.unsent_bytes(); }
   // Whether the client has acknowledged Drain() and the connection is idle.
   bool drained() const { return drain_acked_ && idle(); }
 
@@ -176,37 +150,25 @@ class Http2Connection {
   void HandleData(Stream& stream, std::string_view data);
   void HandleMessage(Stream& stream);
   void EndRequest(Stream& stream);
-  // Whether the connection may dispatch another unary call now.
-  bool CanServe() const;
-  // Whether the unsent responses of all streaming calls together are within the connection's byte limit.
-  bool streams_are_writable() const;
+  bool streams_are_writable() const { return policy_.AcceptsStreamMessages(is_anonymous()); }
   // Returns `bytes` to the connection's flow-control window, as soon as no request is waiting.
   void OpenWindow(std::size_t bytes);
-  // Clients interleave the frames of concurrent requests. If too many large requests have begun, all streams get a
-  // narrow window, and only the oldest may send their rest.
-  void BeginLargeRequest(Stream& stream);
-  void EndLargeRequest(Stream& stream);
-  void GrantWindows();
-  void SetStreamWindow(std::uint32_t bytes);
+  void SetNarrowWindows(bool is_narrow) override;
+  void GrantWindow(std::int32_t id, std::size_t bytes) override;
   void Serve(Stream& stream);
   // Dispatches the requests and stream messages that are no longer blocked. Returns false if there were none.
   bool ServeWaiting();
   void EndStream(std::int32_t id);
-  // Whether the port is short of buffers or streams, or calls wait for this connection's share of them.
-  bool is_over_budget() const;
-  // These end a call whose client has stopped reading or sending, if the port cannot afford to wait (call_policy.h).
-  void EndIfUnread(Stream& stream, bool over_budget);
-  void EndIfIncomplete(Stream& stream, bool over_budget);
-  // Counts received bytes against the port's limit. Beyond it, fails the call and returns false.
+  // These end a call whose client has stopped reading or sending, if the policy says so.
+  void EndIfUnread(Stream& stream, bool are_buffers_full);
+  void EndIfIncomplete(Stream& stream, bool are_buffers_full);
+  // Fails the call and returns false if the policy refuses the bytes.
   bool ChargeReceived(Stream& stream, std::size_t bytes);
-  void ReleaseReceived(Stream& stream, std::size_t bytes);
 
   // Receive() parses its input in pieces, so that it can stop early. Returns the size of the next one; 0: stop.
   std::size_t NextPieceBytes(int pieces_taken) const;
   // Advertises the usual limit of streams, once the connection is no longer anonymous.
   void LiftStreamLimit();
-  // Null if too many are in use.
-  std::shared_ptr<void> TakeAnonymousTicket() const;
   // Calls BeginCall(), now or from EndCheck().
   void CheckCredentials(Stream& stream);
   void EndCheck(Status verdict);
@@ -234,7 +196,7 @@ class Http2Connection {
   const std::shared_ptr<const std::string> peer_;
   std::shared_ptr<const std::string> common_name_;
   Dependencies& dependencies_;
-  PortUsage& usage_ = *dependencies_.usage;
+  CallPolicy policy_{&dependencies_, dependencies_.usage.get(), this};
   Instant& now_ = dependencies_.now;
   nghttp2_session* session_ = nullptr;
   std::int64_t session_bytes_ = 0;  // allocated by nghttp2
@@ -248,20 +210,12 @@ class Http2Connection {
   const Methods::value_type* last_method_ = nullptr;  // likewise
   Stream* current_ = nullptr;                         // the stream whose headers are being received
   RequestSource source_;  // of current_; reused, so that a gRPC call allocates nothing for it
-  std::deque<std::int32_t> waiting_;  // complete requests that cannot be served yet
   std::deque<std::int32_t> waiting_pages_;
-  std::int32_t page_stream_ = 0;                    // the stream whose page is being rendered
-  std::deque<std::int32_t> unblocked_;              // exchanges for ServeWaiting() to resume
-  std::size_t serving_ = 0;                         // calls in flight
-  std::size_t serving_bytes_ = 0;                   // the size of their requests
-  std::size_t withheld_window_ = 0;                 // bytes that OpenWindow() has yet to return
-  std::map<std::int32_t, Stream*> large_requests_;  // incomplete unary requests
-  std::size_t large_request_bytes_ = 0;             // their announced size
-  bool has_narrow_windows_ = false;
-  std::size_t unsent_unary_bytes_ = 0;
-  std::size_t unsent_stream_bytes_ = 0;
-  int abuse_score_ = 0;  // grows with useless frames and provoked resets
-  Instant last_decay_;   // when abuse_score_ last decayed
+  std::int32_t page_stream_ = 0;        // the stream whose page is being rendered
+  std::deque<std::int32_t> unblocked_;  // exchanges for ServeWaiting() to resume
+  std::size_t withheld_window_ = 0;     // bytes that OpenWindow() has yet to return
+  int abuse_score_ = 0;                 // grows with useless frames and provoked resets
+  Instant last_decay_;                  // when abuse_score_ last decayed
   Instant last_data_sent_;
   bool drain_acked_ = false;
 };

@@ -80,17 +80,13 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
   if (call->origin.stream == page_stream_) {
     page_stream_ = 0;
   } else {
-    if (--serving_ == 0) {
-      --usage_.busy_connections;
-    }
-    serving_bytes_ -= call->request_bytes;
-    usage_.serving_bytes -= call->request_bytes;
+    policy_.EndServing(call->request_bytes);
   }
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->ignores_input = true;
     stream->last_progress = stream->unread_since = now_;
     // A password proves a user as a token does. jetcd's next call may be queued behind thousands of logins.
-    if (stream->method_path == kLoginMethod && call->status.ok()) {
+    if (stream->account.is_login && call->status.ok()) {
       has_credentials_ = true;
     }
     if (stream->is_page) {
@@ -146,7 +142,7 @@ void Http2Connection::RespondPage(Stream& stream) {
   }
   auto call = std::make_unique<PageCall>(&dependencies_.pages, stream.path);
   if (is_anonymous()) {
-    call->ticket = waiting_pages_.size() < kAnonymousPagesMax ? TakeAnonymousTicket() : nullptr;
+    call->ticket = policy_.TakePageTicket(waiting_pages_.size());
     if (call->ticket == nullptr) {
       RespondHttpError(stream, 503);
       return;
@@ -199,8 +195,7 @@ void Http2Connection::RespondHttpError(Stream& stream, int status) {
 void Http2Connection::RespondError(Stream& stream, Status status) {
   stream.ignores_input = true;
   // Free the buffers with their charge: the stream lives as long as the client keeps its half open.
-  ReleaseReceived(stream, stream.receiving);
-  EndLargeRequest(stream);
+  policy_.DropRequest(stream.account);
   stream.call.reset();
   std::string().swap(stream.message);
   std::string().swap(stream.buffered_input);
@@ -291,20 +286,18 @@ void Http2Connection::AppendApiBody(Stream& stream, std::string_view data) {
   } else if (request.body.size() + data.size() > body_max) {
     request.received = absl::ResourceExhaustedError(
         absl::StrCat("the request body exceeds the limit of ", body_max, " bytes"));
-  } else if (usage_.receiving_bytes + data.size() > dependencies_.receiving_bytes_max) {
+  } else if (!policy_.TryReceiveBody(stream.account, data.size())) {
     request.received = absl::ResourceExhaustedError("too many requests");
   } else {
     request.body.append(data);
-    usage_.receiving_bytes += data.size();
-    stream.receiving += data.size();
     return;
   }
-  ReleaseReceived(stream, stream.receiving);
+  policy_.Release(stream.account, stream.account.receiving_bytes);
   std::string().swap(request.body);
 }
 
 void Http2Connection::ServeApi(Stream& stream) {
-  ReleaseReceived(stream, stream.receiving);
+  policy_.Release(stream.account, stream.account.receiving_bytes);
   stream.ignores_input = true;
   stream.is_page = true;
   HttpRequest request = *std::exchange(stream.api_request, std::nullopt);

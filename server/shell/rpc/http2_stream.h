@@ -19,17 +19,9 @@
 
 namespace lockstep::server::rpc {
 
-// Backpressure on unsent response bytes. A streaming call gets no more input beyond the first limit, and none of a
-// connection's streaming calls beyond the second. Unary calls wait beyond the third.
+// A streaming call gets no more input while it has this many unsent bytes.
 inline constexpr std::size_t kUnsentPerStreamMax = Client::kWritableBelowBytes;
-inline constexpr std::size_t kUnsentStreamBytesMax = 16 << 20;
-inline constexpr std::size_t kUnsentUnaryBytesMax = 16 << 20;
 
-// The limits of an anonymous connection: one that has yet to present required credentials.
-inline constexpr std::size_t kAnonymousMessageBytesMax = 16 << 10;
-inline constexpr std::uint32_t kAnonymousStreamsMax = 128;  // its client queues further calls
-inline constexpr std::size_t kAnonymousUnsentMax = 64 << 10;
-inline constexpr std::size_t kAnonymousPagesMax = 8;  // queued page requests
 inline constexpr std::string_view kLoginMethod = "/etcdserverpb.Auth/Authenticate";
 // The pseudo stream ID under which the result of a credential check returns.
 inline constexpr std::int32_t kCheckOrigin = -1;
@@ -50,16 +42,9 @@ class Http2Connection::PageCall final : public Call {
 };
 
 struct Http2Connection::Stream final : public Client {
-  Stream(Http2Connection* owner, std::int32_t number) : connection(*owner), id(number) {
-    ++connection.usage_.streams;
-  }
-  ~Stream() override {
-    --connection.usage_.streams;
-    unsent_total() -= counted;
-    if (counted_as_finished != 0) {
-      connection.usage_.finished_bytes -= counted_as_finished;
-    }
-  }
+  // REQUIRES: CallPolicy::TryOpen() has admitted it.
+  Stream(Http2Connection* owner, std::int32_t number) : connection(*owner), id(number) {}
+  ~Stream() override { connection.policy_.Close(account); }
 
   void Send(const google::protobuf::MessageLite& next) override { SendOne(next); }
   void SendBytes(std::string_view next) override { SendOne(next); }
@@ -156,31 +141,18 @@ struct Http2Connection::Stream final : public Client {
     }
   }
 
-  bool is_exchange() const { return method != nullptr && method->open != nullptr; }
+  bool is_exchange() const { return account.is_stream; }
   // Returns the header bytes beyond those of an ordinary call.
   std::size_t metadata_bytes() const {
     return header_bytes - std::min<std::size_t>(header_bytes, 1024);
   }
-  // Returns an error with `code`, or for a streaming call or a login one after which its client resumes.
-  Status TemporaryError(absl::StatusCode code, const std::string& cause) const {
-    const absl::Status error =
-        is_exchange() || method_path == kLoginMethod ? Resumable(cause) : absl::Status(code, cause);
-    return {.code = error.code(), .text = std::string(error.message())};
-  }
   // A unary call whose response an exchange sends.
   bool is_continued() const { return exchange != nullptr && !is_exchange(); }
-  std::size_t& unsent_total() {
-    return is_exchange() ? connection.unsent_stream_bytes_ : connection.unsent_unary_bytes_;
-  }
   // Call it after each change of `out` or `sent`. The tail of a unary call counts against answers-bytes-max instead, so
   // that one large list does not hold back all other calls of its connection.
   void CountUnsent() {
-    const std::size_t bytes = waiting_bytes() - (call != nullptr ? unencoded_bytes : 0);
-    unsent_total() += bytes - counted;
-    counted = bytes;
-    if (finished) {
-      connection.usage_.finished_bytes += bytes - std::exchange(counted_as_finished, bytes);
-    }
+    connection.policy_.SetUnsent(account, waiting_bytes() - (call != nullptr ? unencoded_bytes : 0),
+                                 finished);
   }
   bool must_wait() const {
     return !buffered_input.empty() || waiting_bytes() > kUnsentPerStreamMax ||
@@ -217,6 +189,7 @@ struct Http2Connection::Stream final : public Client {
 
   Http2Connection& connection;
   const std::int32_t id;
+  CallAccount account{.id = id};
 
   // The request's headers.
   std::size_t header_bytes = 0;
@@ -232,18 +205,14 @@ struct Http2Connection::Stream final : public Client {
   std::string origin;                                        // the Origin header, for CORS
   std::optional<HttpRequest> api_request;                    // set for a path of the HTTP API
   std::vector<std::pair<std::string, std::string>> headers;  // other headers, for an exchange
-  Status denial;  // the error of a failed credential check
 
   // The request's messages.
   std::array<char, Prefix::kBytes> prefix_bytes{};
   std::size_t prefix_size = 0;  // bytes received
   Prefix prefix;
-  std::size_t receiving = 0;  // counted in PortUsage::receiving_bytes
   std::string message;
   Instant last_progress;                   // when data was last received or sent
   Instant unread_since = connection.now_;  // when the client last had nothing to read
-  bool is_large = false;                   // is in large_requests_
-  bool is_granted = false;                 // the window covers the whole message
   int messages = 0;
   bool half_closed = false;    // the client has sent END_STREAM
   bool ignores_input = false;  // the response is decided
@@ -269,14 +238,12 @@ struct Http2Connection::Stream final : public Client {
     std::unique_ptr<MessageTail> tail;
     std::string after;
   };
-  std::list<Part> parts;                // follow `out`; non-empty only while `out` has unsent bytes
-  std::size_t unencoded_bytes = 0;      // the size of `parts`
-  std::size_t counted = 0;              // in unsent_total()
-  std::size_t counted_as_finished = 0;  // in PortUsage::finished_bytes
-  bool finished = false;                // nothing follows `out` and `parts` but `status`
-  bool deferred = false;                // nghttp2 requests no data until Resume()
-  bool is_page = false;                 // a plain HTTP response, also of the API: no trailers
-  bool has_responded = false;           // plain HTTP headers were submitted
+  std::list<Part> parts;            // follow `out`; non-empty only while `out` has unsent bytes
+  std::size_t unencoded_bytes = 0;  // the size of `parts`
+  bool finished = false;            // nothing follows `out` and `parts` but `status`
+  bool deferred = false;            // nghttp2 requests no data until Resume()
+  bool is_page = false;             // a plain HTTP response, also of the API: no trailers
+  bool has_responded = false;       // plain HTTP headers were submitted
   Status status;
 };
 

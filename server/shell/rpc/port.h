@@ -27,13 +27,6 @@ struct PortOptions : ConnectionOptions {
   MemoryLedger* memory = UnlimitedMemory();  // must outlive the port's threads
   // Called when a connection is closed because the ledger has no memory for it.
   std::function<void()> on_refused = [] {};
-  // Once requests that are being received or served exceed this, large ones are read in turn (upload_queue.h).
-  std::size_t upload_budget_bytes = SIZE_MAX;
-  // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
-  Duration keepalive_interval = Seconds(10);
-  Duration keepalive_timeout = Seconds(5);
-  // Whether an established client (http2_connection.h) may pause beyond that timeout during calls, as it may between them.
-  bool allows_pauses = false;
   // Called after each turn in which methods were called, so that they can batch their work.
   std::function<void()> after_turn = [] {};
   // Returns when `after_turn` must be called even if nothing happens. An idle loop has no turns.

@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "server/node/port/connection_timeouts.h"
 #include "server/shell/rpc/port_loop.h"
 #include "server/shell/rpc/relay.h"
 
@@ -22,13 +23,8 @@ struct PortLoop::Connection {
 
   Connection(std::uint64_t number, int descriptor, std::string address, Socket::Tls tls,
              Instant now)
-      : id(number),
-        socket(descriptor, std::move(tls)),
-        peer(std::move(address)),
-        opened(now),
-        last_received(now) {}
+      : id(number), socket(descriptor, std::move(tls)), peer(std::move(address)), timer(now) {}
 
-  std::string host() const { return peer.substr(0, peer.rfind(':')); }
   // Without `http2`.
   std::size_t CountBytes() const {
     return (socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
@@ -39,14 +35,10 @@ struct PortLoop::Connection {
   const std::uint64_t id;
   Socket socket;
   const std::string peer;
-  const Instant opened;
-  Instant last_received;
-  Instant last_sent;
+  ConnectionTimer timer;
   std::size_t read_since_sent = 0;
-  Instant ping_sent;  // a ping is outstanding if this is after `last_received`
   std::uint32_t watched = 0;
   std::uint32_t inner_watched = 0;
-  int queued_bytes = 0;  // in the kernel, at the last tick with a ping outstanding
 
   std::string first;  // input before the protocol is known
   std::unique_ptr<Http2Connection> http2;
@@ -54,15 +46,13 @@ struct PortLoop::Connection {
 
   std::string unsent;
   bool verifying = false;      // it is in verifying_
-  bool awaits_upload = false;  // it is in PortState::uploads
+  bool awaits_upload = false;  // the policy has paused it
   bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
-  bool is_accounted = false;   // it is in PortState::anonymous_memory
+  bool is_accounted = false;   // the policy counts it as anonymous
   std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
   MemoryHold memory;
-  bool closing = false;  // linger once all output is sent
-  // When Linger() was called, or Never.
-  Instant lingering_since = Instant::Never();
-  std::size_t skipped = 0;  // bytes discarded since then
+  bool closing = false;     // linger once all output is sent
+  std::size_t skipped = 0;  // bytes discarded since Linger()
 };
 
 }  // namespace lockstep::server::rpc

@@ -19,8 +19,8 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "server/shell/os/deferred_wakes.h"
-#include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/chain_verifier.h"
+#include "server/shell/rpc/counted_allocators.h"
 #include "server/shell/rpc/port_connection.h"
 #include "server/shell/rpc/port_state.h"
 #include "server/shell/rpc/relay.h"
@@ -31,8 +31,6 @@ namespace {
 constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 // Limits per connection and turn, so that no client starves the others.
-constexpr std::size_t kReadBytes = 64 << 10;
-constexpr std::size_t kShortReadBytes = 4 << 10;  // for what may begin an upload that must wait
 constexpr std::size_t kWriteBytes = 128 << 10;
 constexpr int kWritesPerTurn = 8;
 constexpr int kReadsAtShutdown = 16;
@@ -43,13 +41,8 @@ constexpr Duration kSilentReadTime = Milliseconds(100);
 
 // The input that a lingering connection may discard.
 constexpr std::size_t kLingerBytesMax = 1 << 20;
-// The poll interval while the port drains, a SAN verification or an upload is pending, or the data may need
-// the memory of a list.
-constexpr Duration kPollTick = Milliseconds(20);
 // Anonymous connections get at least this much of each turn.
 constexpr Duration kAnonymousSliceMin = Milliseconds(1);
-// Charged for a new connection, until the next tick.
-constexpr std::size_t kIdleConnectionBytes = 32 << 10;
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
@@ -73,10 +66,8 @@ PortLoop::PortLoop(PortOptions options, PortState* port)
     : options_(std::move(options)),
       port_(*port),
       dependencies_{options_},
-      input_(kReadBytes),
-      tick_(options_.keepalive_interval == Duration()
-                ? Seconds(1)
-                : std::clamp(options_.keepalive_interval / 4, Milliseconds(50), Seconds(1))) {
+      input_(ConnectionPolicy::kReadBytesMax),
+      checks_(options_, options_.memory) {
   dependencies_.usage = port_.usage;
   dependencies_.returns = this;
   dependencies_.wake = [this](std::uint64_t id, std::int32_t stream) {
@@ -187,18 +178,18 @@ void PortLoop::Loop() {
     WriteScheduled();
     ServeAnonymous();
     options_.after_turn();  // writing may have unblocked waiting calls
-    UpdateRequestBudget();
+    UpdateLimits();
     StartUploadTurns();
     if (connections_.empty()) {
-      next_tick_ = Instant::Never();
+      checks_.OnNoConnections();
     } else if (std::exchange(had_input_, false)) {
-      next_tick_ = std::min(next_tick_, now_ + tick_);
+      checks_.OnInput(now_);
     }
     const int ready =
         epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), PrepareToWait());
     CORE_ASSERT(ready >= 0 || errno == EINTR);
     now_ = Now();
-    UpdateRequestBudget();
+    UpdateLimits();
     for (int i = 0; i < ready; ++i) {
       OnReady(events[static_cast<std::size_t>(i)].data.u64,
               events[static_cast<std::size_t>(i)].events);
@@ -211,9 +202,7 @@ void PortLoop::Loop() {
         Admit(*connection);
       }
     }
-    // A slightly early tick saves a wake-up. While the ledger is overdrawn, the replica waits for the ticks.
-    if (now_ + tick_ / 4 >= next_tick_ ||
-        (now_ >= last_tick_ + tick_ / 10 && options_.memory->IsOverdrawn())) {
+    if (checks_.IsDue(dependencies_, now_)) {
       Tick();
     }
   }
@@ -288,12 +277,9 @@ int PortLoop::PrepareToWait() {
   if (!MaySleep(now)) {
     return 0;
   }
-  Instant until = std::min(next_tick_, options_.next_deadline());
-  // A connection with unread responses has a tick pending.
-  if (draining_ || has_waiting_uploads_ || !verifying_.empty() ||
-      (next_tick_ <= now + tick_ && options_.memory->has_limit() &&
-       options_.memory->LentToResponses() > 0)) {
-    until = std::min(until, now + kPollTick);
+  Instant until = std::min(checks_.WakeTime(has_waiting_uploads_, now), options_.next_deadline());
+  if (draining_ || !verifying_.empty()) {
+    until = std::min(until, now + CheckSchedule::kPollInterval);
   }
   return until == Instant::Never() ? -1
                                    : static_cast<int>(std::clamp<std::int64_t>(
@@ -311,41 +297,30 @@ bool PortLoop::MaySleep(Instant now) {
 
 void PortLoop::Open(const Accepted& accepted) {
   const auto [id, descriptor, is_plaintext] = accepted;
-  MemoryLedger& memory = *options_.memory;
-  bool is_refused = draining_;
-  if (!is_refused && !HasMemoryForConnection(memory)) {
-    options_.on_refused();
-    is_refused = true;
+  const std::string peer = PeerOf(descriptor, id);
+  std::optional<ConnectionPolicy::Admission> admission;
+  if (!draining_) {
+    const net::MutexLock lock(port_.mutex);
+    admission = port_.policy.Open(id, peer.substr(0, peer.rfind(':')));
   }
-  Socket::Tls tls;
-  if (!is_refused && options_.start_tls != nullptr && !is_plaintext) {
-    tls = options_.start_tls(descriptor);
-    is_refused = tls == nullptr;
-  }
-  if (is_refused) {
+  if (!admission) {
+    if (!draining_) {
+      options_.on_refused();
+    }
     close(descriptor);
     --connection_count_;
     return;
   }
+  const bool uses_tls = options_.start_tls != nullptr && !is_plaintext;
   Connection& connection =
       *connections_
-           .emplace(id, std::make_unique<Connection>(id, descriptor, PeerOf(descriptor, id),
-                                                     std::move(tls), now_))
+           .emplace(id, std::make_unique<Connection>(
+                            id, descriptor, peer,
+                            uses_tls ? options_.start_tls(descriptor) : Socket::Tls(), now_))
            .first->second;
-  connection.memory = MemoryHold(memory.meter(MemoryAccount::kConnections), kIdleConnectionBytes);
-  bool is_greedy = false;
-  {
-    const net::MutexLock lock(port_.mutex);
-    port_.connections.insert(id);
-    const std::size_t of_host = ++port_.connections_by_host[connection.host()];
-    is_greedy = of_host > 1 && 2 * of_host > port_.connections.size();
-  }
-  if (is_greedy && !LeavesMemoryForOtherHosts(memory)) {
-    options_.on_refused();
-    Close(connection);
-    return;
-  }
-  if (is_greedy && !options_.admits_greedy(descriptor)) {
+  connection.memory = std::move(admission->memory);
+  if (uses_tls != connection.socket.is_tls() ||
+      (admission->is_greedy && !options_.admits_greedy(descriptor))) {
     Close(connection);
     return;
   }
@@ -382,7 +357,7 @@ void PortLoop::OnReady(std::uint64_t id, std::uint32_t events) {
   if (connection.verifying) {
     return;
   }
-  if (connection.lingering_since != Instant::Never()) {
+  if (connection.timer.is_lingering()) {
     if (!SkipInput(connection)) {
       Close(connection);
     }
@@ -409,22 +384,17 @@ void PortLoop::OnReady(std::uint64_t id, std::uint32_t events) {
 void PortLoop::Read(Connection& connection) {
   if (connection.http2 != nullptr &&
       (connection.http2->is_paused() || connection.http2->has_input())) {
-    connection.last_received = now_;
+    connection.timer.OnReceived(now_);
     Receive(connection, {});
     return;
   }
-  if (AwaitsUploadTurn(connection)) {
+  const std::size_t readable = ReadableBytes(connection);
+  if (readable == 0) {
     ScheduleWrite(connection);  // Write() stops polling for input
     return;
   }
   const std::int64_t tls_bytes_before = TlsBytesOfThread();
-  bool reads_little = false;
-  {
-    const net::MutexLock lock(port_.mutex);
-    reads_little = port_.uploads.MustWait(connection.id, port_.usage->request_bytes());
-  }
-  const ssize_t read =
-      connection.socket.Read(input_.data(), reads_little ? kShortReadBytes : input_.size());
+  const ssize_t read = connection.socket.Read(input_.data(), readable);
   connection.tls_bytes += TlsBytesOfThread() - tls_bytes_before;
   if (read == Socket::kClosed) {
     if (!connection.socket.tls_error().empty()) {
@@ -443,11 +413,11 @@ void PortLoop::Read(Connection& connection) {
     unread_.push_back(connection.id);
   }
   const std::string_view bytes(input_.data(), static_cast<std::size_t>(read));
-  connection.last_received = now_;
+  connection.timer.OnReceived(now_);
   if (connection.http2 != nullptr) {
     Receive(connection, bytes);
     const net::MutexLock lock(port_.mutex);
-    port_.uploads.OnRead(connection.id, bytes.size(), connection.http2->large_request_bytes() > 0);
+    port_.policy.OnRead(connection.id, bytes.size(), connection.http2->upload_bytes() > 0);
   } else {
     connection.first.append(bytes);
     Admit(connection);
@@ -489,7 +459,7 @@ void PortLoop::DetectProtocol(Connection& connection, std::string first) {
       connection.first = std::move(first);
       return;
     }
-    if (options_.memory->has_limit()) {
+    if (options_.memory != UnlimitedMemory()) {
       LimitUnsentBytes(connection.socket.descriptor());
     }
     connection.http2 =
@@ -519,7 +489,7 @@ void PortLoop::Receive(Connection& connection, std::string_view bytes) {
   // On a slow link the sender's ping waits behind its data. Any frame shows it that this end is still reading.
   connection.read_since_sent += bytes.size();
   if (connection.read_since_sent >= kSilentReadBytes &&
-      now_ - connection.last_sent >= kSilentReadTime && connection.unsent.empty()) {
+      now_ - connection.timer.last_sent() >= kSilentReadTime && connection.unsent.empty()) {
     connection.http2->Ping();
   }
   ScheduleWrite(connection);
@@ -529,7 +499,7 @@ void PortLoop::PumpRelay(Connection& connection) {
   had_input_ = true;
   Relay& relay = *connection.relay;
   if (!relay.server_ended()) {
-    connection.last_received = now_;
+    connection.timer.OnReceived(now_);
   }
   if (!relay.Pump(connection.socket)) {
     Close(connection);
@@ -552,7 +522,7 @@ void PortLoop::ScheduleWrite(Connection& connection) {
 }
 
 void PortLoop::Write(Connection& connection) {
-  if (connection.verifying || connection.lingering_since != Instant::Never()) {
+  if (connection.verifying || connection.timer.is_lingering()) {
     return;
   }
   const int writes = IsAnonymous(connection) ? 1 : kWritesPerTurn;
@@ -573,7 +543,7 @@ void PortLoop::Write(Connection& connection) {
     const std::size_t sent = taken == Socket::kWouldBlock ? 0 : static_cast<std::size_t>(taken);
     sent_bytes_.fetch_add(sent, std::memory_order_relaxed);
     if (sent > 0 || connection.unsent.empty()) {
-      connection.last_sent = now_;
+      connection.timer.OnSent(now_);
       connection.read_since_sent = 0;
     }
     if (connection.unsent.empty()) {
@@ -581,7 +551,9 @@ void PortLoop::Write(Connection& connection) {
       scratch_.clear();
     } else {
       // Progress on a full socket proves that the client is alive.
-      connection.last_received = sent > 0 ? now_ : connection.last_received;
+      if (sent > 0) {
+        connection.timer.OnReceived(now_);
+      }
       connection.unsent.erase(0, sent);
     }
     if (taken == Socket::kWouldBlock) {
@@ -624,7 +596,7 @@ void PortLoop::SetEvents(int descriptor, std::uint64_t id, std::uint32_t* watche
 
 void PortLoop::Linger(Connection& connection) {
   had_input_ = true;
-  connection.lingering_since = now_;
+  connection.timer.OnLinger(now_);
   connection.unsent.clear();
   connection.http2.reset();  // cancels its calls
   shutdown(connection.socket.descriptor(), SHUT_WR);
@@ -644,12 +616,7 @@ bool PortLoop::SkipInput(Connection& connection) {
 void PortLoop::Close(Connection& connection) {
   {
     const net::MutexLock lock(port_.mutex);
-    const auto host = port_.connections_by_host.find(connection.host());
-    if (--host->second == 0) {
-      port_.connections_by_host.erase(host);
-    }
-    port_.anonymous_memory.Remove(connection.id);
-    port_.connections.erase(connection.id);
+    port_.policy.Close(connection.id);
   }
   --connection_count_;
   connections_.erase(connection.id);
@@ -680,7 +647,7 @@ void PortLoop::ServeAnonymous() {
       }
     };
     step([this](Connection& connection) {
-      if (!connection.verifying && connection.lingering_since == Instant::Never() &&
+      if (!connection.verifying && !connection.timer.is_lingering() &&
           connection.relay == nullptr) {
         Read(connection);
       }

@@ -21,6 +21,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "net/shell/mutex.h"
+#include "server/node/port/connection_timeouts.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/rpc/http2_connection.h"
 #include "server/shell/rpc/loop_load.h"
@@ -80,10 +81,9 @@ class PortLoop final : public CallReturn {
   void WithConnection(std::uint64_t id, std::function<void(PortLoop&, Connection&)> action);
   void OnReady(std::uint64_t id, std::uint32_t events);
   void Read(Connection& connection);
-  // Returns whether the connection must wait for a turn in the upload queue, and queues it if necessary.
-  bool AwaitsUploadTurn(Connection& connection);
-  // Derives the limits of requests from the memory that is left.
-  void UpdateRequestBudget();
+  // Returns 0 if the connection must wait for a turn to upload.
+  std::size_t ReadableBytes(Connection& connection);
+  void UpdateLimits();
   void StartUploadTurns();
   // Calls DetectProtocol() if the client passes SAN verification. Nothing is read while that is pending.
   void Admit(Connection& connection);
@@ -101,21 +101,18 @@ class PortLoop final : public CallReturn {
   bool SkipInput(Connection& connection);
   void Close(Connection& connection);
   // Whether the connection is in its TLS handshake, or has yet to present a certificate or token that the port
-  // requires. Such connections share a budget of memory and time (anonymous.h).
+  // requires. Such connections share a budget of memory and time.
   bool IsAnonymous(const Connection& connection) const;
   // Updates the memory of anonymous connections, and closes connections beyond the budget, perhaps this one.
   void Account(Connection& connection);
   // Serves anonymous connections round-robin, for about as long as this turn has spent on all other work.
   void ServeAnonymous();
-  // Checks the timeouts of all connections, and sets next_tick_.
+  // Checks the timeouts of all connections.
   void Tick();
-  // These return when the connection must be checked again, or nullopt if it has timed out.
+  // Returns when the connection must be checked again, or nullopt if it has timed out.
   std::optional<Instant> CheckTimeouts(Connection& connection);
-  std::optional<Instant> CheckHttp2Timeouts(Connection& connection);
-  Duration stall_timeout() const;
-  // Closes the port's newest connections, if the data has grown into their memory.
-  void CloseExcessConnections();
-  void CloseNewestConnections(std::size_t kept);
+  // Closes the connections whose memory the data needs.
+  void Shed();
   void StartDraining();
   // Whether the port can close without any client losing a response.
   bool Drained() const;
@@ -154,9 +151,7 @@ class PortLoop final : public CallReturn {
   std::string scratch_;
   std::vector<char> input_;
   Instant& now_ = dependencies_.now;  // when the turn began
-  const Duration tick_;               // the resolution of timeouts
-  Instant next_tick_ = Instant::Never();
-  Instant last_tick_;
+  CheckSchedule checks_;
   bool had_input_ = false;  // in this turn; it may have started a timeout
   bool draining_ = false;
   std::shared_ptr<std::promise<void>> drained_;  // fulfilled when draining is complete

@@ -1,4 +1,4 @@
-#include "server/shell/rpc/anonymous.h"
+// The limits of a connection that has yet to present credentials.
 
 #include <gtest/gtest.h>
 
@@ -142,20 +142,6 @@ TEST_F(AnonymousConnectionTest, BoundsTheFramesPerTurn) {
   EXPECT_LE(dependencies_.usage->streams, 32U);
   CompleteChecks();
   EXPECT_EQ(served_.size(), 90U);
-}
-
-TEST(AnonymousMemoryTest, EvictsLargeThenOldestConnectionsOfTheHeaviestHost) {
-  constexpr std::size_t kSmall = 100 << 10;
-  AnonymousMemory memory;
-  memory.Set(1, "user", kSmall);
-  for (std::uint64_t id = 2; id <= 9; ++id) {
-    memory.Set(id, "flood", kSmall);
-  }
-  memory.Set(7, "flood", 3 * kSmall);
-  EXPECT_TRUE(memory.Excess(11 * kSmall).empty());
-  EXPECT_EQ(memory.Excess(8 * kSmall), (std::vector<std::uint64_t>{7, 2}));
-  memory.Remove(7);
-  EXPECT_TRUE(memory.Excess(8 * kSmall).empty());
 }
 
 }  // namespace

@@ -184,7 +184,7 @@ TEST_F(PortLoopsTest, UploadsOfAllLoopsTakeTurns) {
 
 TEST_F(PortLoopsTest, AnonymousConnectionsOfAllLoopsShareOneBudget) {
   options_.anonymous.requires_credentials = [] { return true; };
-  options_.anonymous.bytes_max = 20 << 10;  // for ten connections that have sent nothing
+  options_.anonymous_bytes_max = 20 << 10;  // for ten connections that have sent nothing
   options_.anonymous.on_closed = [this](std::size_t closed) { count_ += static_cast<int>(closed); };
   Start();
   for (int i = 0; i < 21; ++i) {
@@ -207,7 +207,8 @@ TEST_F(PortLoopsTest, GrowingDataClosesTheNewestConnectionsOfAnIdlePort) {
   std::this_thread::sleep_for(std::chrono::milliseconds(1500));  // until the loops are idle
   const MemoryHold data(ledger_.meter(MemoryAccount::kData), 40 << 20);
   EXPECT_EQ(clients_.back().WaitForClose(), 0);
-  while (MustCloseConnection(ledger_)) {
+  while (ledger_.used(MemoryAccount::kConnections) >
+         ledger_.Attainable(MemoryAccount::kConnections) + ledger_.budget().connection_overshoot) {
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
   std::vector<bool> is_closed;

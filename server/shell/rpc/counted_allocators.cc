@@ -1,4 +1,4 @@
-#include "server/shell/rpc/anonymous.h"
+#include "server/shell/rpc/counted_allocators.h"
 
 #include <malloc.h>
 #include <openssl/crypto.h>
@@ -7,11 +7,8 @@
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
-#include <deque>
 #include <memory>
 #include <new>
-#include <queue>
-#include <utility>
 
 namespace lockstep::server::rpc {
 namespace {
@@ -89,56 +86,6 @@ thread_local std::int64_t tls_bytes_of_thread = 0;
     [](void* block, const char*, int) { CountedFree(block, &tls_bytes_of_thread); });
 
 }  // namespace
-
-void AnonymousMemory::Set(std::uint64_t connection, const std::string& host, std::size_t bytes) {
-  Use& use = connections_[connection];
-  bytes_ += bytes - use.bytes;
-  use = {host, bytes};
-}
-
-void AnonymousMemory::Remove(std::uint64_t connection) {
-  if (const auto removed = connections_.extract(connection)) {
-    bytes_ -= removed.mapped().bytes;
-  }
-}
-
-std::vector<std::uint64_t> AnonymousMemory::Excess(std::size_t bytes_max) const {
-  if (bytes_ <= bytes_max) {
-    return {};
-  }
-  constexpr std::size_t kLargeConnectionBytes = 256 << 10;
-  struct Host {
-    std::size_t bytes = 0;
-    std::deque<std::uint64_t> connections;  // in the order of closing
-  };
-  std::map<std::string_view, Host> hosts;
-  for (const bool takes_large : {true, false}) {
-    for (const auto& [id, use] : connections_) {
-      if ((use.bytes >= kLargeConnectionBytes) == takes_large) {
-        Host& host = hosts[use.host];
-        host.bytes += use.bytes;
-        host.connections.push_back(id);
-      }
-    }
-  }
-  std::priority_queue<std::pair<std::size_t, std::string_view>> by_bytes;
-  for (const auto& [name, host] : hosts) {
-    by_bytes.emplace(host.bytes, name);
-  }
-  std::vector<std::uint64_t> excess;
-  // Somewhat more than needed, so that this scan is rare.
-  for (std::size_t left = bytes_; left > bytes_max - bytes_max / 8;) {
-    const auto [host_bytes, name] = by_bytes.top();
-    by_bytes.pop();
-    std::deque<std::uint64_t>& connections = hosts[name].connections;
-    excess.push_back(connections.front());
-    connections.pop_front();
-    const std::size_t freed = connections_.at(excess.back()).bytes;
-    left -= freed;
-    by_bytes.emplace(host_bytes - freed, name);
-  }
-  return excess;
-}
 
 nghttp2_mem CountingAllocator(std::int64_t* bytes) {
   return {bytes, &SizedMalloc, &SizedFree, &SizedCalloc, &SizedRealloc};
