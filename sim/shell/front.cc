@@ -102,7 +102,7 @@ Front::Front(std::vector<std::unique_ptr<server::Listener>> listeners,
   port.keepalive_interval = {};  // the program may stand still in a debugger
   port.after_turn = [this] { gateway_->ExpireStreams(); };
   port.next_deadline = [this] { return gateway_->next_expiry(); };
-  port.serve_http = [this](int connection, const std::string& peer, bool) {
+  port.serve_http = [this](int connection, const std::string& peer, bool, bool) {
     http_->Serve(connection, peer);
   };
   auto http = server::HttpServer::Start(

@@ -164,8 +164,8 @@ IMPORT_EXCEPTIONS = [
 # Only one file divides the memory limit, or what the ledger leaves of it. The simulator may scale its own machines.
 BUDGET = 'core/admission/budget.h'
 FRACTION_OF_LIMIT = re.compile(
-    r'(\b(memory_bytes_max|ceiling_bytes)\b|(memory|ledger)\w*(\(\))?(\.|->)bytes_max\(\)|[bB]udget\w*(\([^()]*\))?\.limit\b|'
-    r'\b(Attainable|Available|Minimum)\([^()]*\))\s*(/(?!/)|>>|\*\s*\d)')
+    r'(\b(memory_bytes_max|ceiling_bytes)\b|(memory|ledger)\w*(\(\))?(\.|->)bytes_max\(\)|'
+    r'[bB]udget\w*(\([^()]*\))?\.limit\b|\b(Attainable|Available|Minimum)\([^()]*\))\s*(/(?!/)|>>|\*\s*\d)')
 
 # A decision in the shell would not be simulated. It may charge memory, and show the ledger in metrics.
 LEDGER_QUERY = re.compile(

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <deque>
 #include <queue>
-#include <string_view>
 #include <utility>
 
 namespace lockstep::server::rpc {
@@ -27,6 +26,8 @@ ConnectionPolicy::ConnectionPolicy(const PortLimits& limits, MemoryLedger* memor
     : limits_(limits),
       memory_(*memory),
       usage_(*usage),
+      reserved_max_(
+          std::max<std::size_t>(memory->budget().monitor_reserve / kNewConnectionBytes, 1)),
       request_memory_(memory->meter(MemoryAccount::kRequests)),
       upload_budget_(limits.upload_budget_bytes) {}
 
@@ -41,17 +42,39 @@ bool ConnectionPolicy::HasMemoryFor(bool is_greedy) const {
                                memory_.Excess() < memory_.budget().connection_overshoot);
 }
 
-std::optional<ConnectionPolicy::Admission> ConnectionPolicy::Open(Id id, const std::string& host) {
+ConnectionPolicy::Admission ConnectionPolicy::Open(Id id, const std::string& host) {
   const auto others = connections_by_host_.find(host);
   const bool is_greedy =
       others != connections_by_host_.end() && 2 * (others->second + 1) > connections_.size() + 1;
-  if (!HasMemoryFor(is_greedy)) {
-    return std::nullopt;
-  }
+  const bool is_reserved = !HasMemoryFor(is_greedy);
   connections_.emplace(id, Connection{.host = host});
   ++connections_by_host_[host];
-  return Admission{.memory = MemoryHold(memory_.meter(kConnectionAccount), kNewConnectionBytes),
-                   .is_greedy = is_greedy};
+  return {.memory = MemoryHold(memory_.meter(kConnectionAccount), kNewConnectionBytes),
+          .is_greedy = is_greedy,
+          .is_reserved = is_reserved,
+          .displaced = is_reserved ? Reserve(id) : std::nullopt};
+}
+
+std::optional<ConnectionPolicy::Id> ConnectionPolicy::Reserve(Id id) {
+  Connection& connection = connections_.at(id);
+  connection.is_reserved = true;
+  std::set<Id>& reserve = ReserveFor(connection.kind);
+  std::optional<Id> displaced;
+  if (reserve.size() == reserved_max_) {
+    displaced = reserve.extract(reserve.begin()).value();
+  }
+  reserve.insert(id);
+  return displaced;
+}
+
+std::optional<ConnectionPolicy::Id> ConnectionPolicy::Identify(Id id, bool is_monitor) {
+  Connection& connection = connections_.at(id);
+  connection.kind = is_monitor ? Kind::kMonitor : Kind::kClient;
+  if (!connection.is_reserved) {
+    return std::nullopt;
+  }
+  const bool has_place = reserved_unidentified_.erase(id) != 0;
+  return has_place && is_monitor ? Reserve(id) : id;
 }
 
 void ConnectionPolicy::Close(Id id) {
@@ -62,6 +85,7 @@ void ConnectionPolicy::Close(Id id) {
   if (connection.is_paused) {
     paused_.TakeIf([id](const Turn& turn) { return turn.connection == id; });
   }
+  ReserveFor(connection.kind).erase(id);
   turns_.erase(id);
   EndAnonymity(id);
   connections_.erase(id);
@@ -127,6 +151,15 @@ bool ConnectionPolicy::MustShed() const {
          memory_.Attainable(kConnectionAccount) + memory_.budget().connection_overshoot;
 }
 
+bool IsMonitorRequest(std::string_view first_bytes) {
+  if (!first_bytes.starts_with("GET ") && !first_bytes.starts_with("HEAD ")) {
+    return false;
+  }
+  const std::string_view target = first_bytes.substr(first_bytes.find(' ') + 1);
+  return target.starts_with("/metrics") || target.starts_with("/health") ||
+         target.starts_with("/livez") || target.starts_with("/readyz");
+}
+
 bool MayHaveToShed(const MemoryLedger& memory) {
   return memory.has_limit() &&
          memory.used(kConnectionAccount) >
@@ -143,11 +176,21 @@ bool ConnectionPolicy::BeginShedding(Instant now, Duration interval) {
   return true;
 }
 
-std::optional<ConnectionPolicy::Id> ConnectionPolicy::NextToShed() const {
+std::optional<ConnectionPolicy::Id> ConnectionPolicy::NextToShed() {
   if (!MustShed() || connections_.size() <= kept_) {
     return std::nullopt;
   }
-  return connections_.rbegin()->first;
+  for (auto newest = connections_.rbegin(); newest != connections_.rend(); ++newest) {
+    const auto& [id, connection] = *newest;
+    if (connection.is_reserved) {
+      continue;
+    }
+    if (connection.kind == Kind::kClient || ReserveFor(connection.kind).size() == reserved_max_) {
+      return id;
+    }
+    Reserve(id);
+  }
+  return std::nullopt;
 }
 
 void ConnectionPolicy::UpdateLimits(PortLimits* limits) {

@@ -14,7 +14,9 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "core/admission/fair_queue.h"
@@ -33,13 +35,20 @@ class ConnectionPolicy {
   ConnectionPolicy(const PortLimits& limits, MemoryLedger* memory, const PortUsage* usage);
 
   // ---- Admission
+  //
+  // A connection that finds no memory may be a monitor's. So it gets a place in a small reserve, but keeps that only if
+  // its first request is for metrics or health. A full reserve displaces its oldest connection.
 
   struct Admission {
-    MemoryHold memory;       // the transport resizes it as the connection's buffers change
-    bool is_greedy = false;  // its host has over half of all connections
+    MemoryHold memory;         // the transport resizes it as the connection's buffers change
+    bool is_greedy = false;    // its host has over half of all connections
+    bool is_reserved = false;  // it can only be a monitor's, so TLS should choose HTTP/1.1
+    std::optional<Id> displaced = {};  // must be closed
   };
-  // Returns nullopt if the connection must be closed at once. Otherwise Close() must follow.
-  std::optional<Admission> Open(Id id, const std::string& host);
+  // Close() must follow.
+  Admission Open(Id id, const std::string& host);
+  // Called at the connection's first bytes, before any response. Returns a connection that must be closed, perhaps `id`.
+  std::optional<Id> Identify(Id id, bool is_monitor);
   void Close(Id id);
 
   // Sets the memory of an anonymous connection. Returns those that must be closed because all together have too much.
@@ -50,7 +59,7 @@ class ConnectionPolicy {
   // Called after each check of the timeouts, which recur at `interval`. Returns whether connections must be closed
   // because the data has grown into their memory. If so, close NextToShed() until there is none.
   bool BeginShedding(Instant now, Duration interval);
-  std::optional<Id> NextToShed() const;
+  std::optional<Id> NextToShed();
 
   // ---- Requests
   //
@@ -74,8 +83,11 @@ class ConnectionPolicy {
   static constexpr std::size_t kReadBytesMax = 64 << 10;
 
  private:
+  enum class Kind : std::uint8_t { kUnidentified, kMonitor, kClient };
   struct Connection {
     std::string host;
+    Kind kind = Kind::kUnidentified;
+    bool is_reserved = false;  // it is in the reserve, or was displaced from it
     bool is_paused = false;
   };
   struct Turn {
@@ -86,6 +98,11 @@ class ConnectionPolicy {
   };
 
   bool HasMemoryFor(bool is_greedy) const;
+  std::set<Id>& ReserveFor(Kind kind) {
+    return kind == Kind::kMonitor ? reserved_monitors_ : reserved_unidentified_;
+  }
+  // Returns the connection that it displaces.
+  std::optional<Id> Reserve(Id id);
   bool MustShed() const;
   std::vector<Id> PickAnonymous(std::size_t bytes_to_free) const;
 
@@ -97,6 +114,10 @@ class ConnectionPolicy {
   std::map<std::string, std::size_t> connections_by_host_;  // no entry is 0
   std::map<Id, std::size_t> anonymous_;                     // their bytes
   std::size_t anonymous_bytes_ = 0;
+  // Apart, so that a flood of new connections displaces no monitor.
+  std::set<Id> reserved_unidentified_;
+  std::set<Id> reserved_monitors_;
+  const std::size_t reserved_max_;  // of each
   Instant next_shedding_;
   std::size_t kept_ = 0;  // by the latest shedding
 
@@ -105,6 +126,9 @@ class ConnectionPolicy {
   FairQueue<Id, Turn> paused_;
   std::map<Id, Turn> turns_;
 };
+
+// Whether a connection that begins with these bytes asks for metrics or health over HTTP/1.1.
+bool IsMonitorRequest(std::string_view first_bytes);
 
 // Whether growing data could make a port shed connections, which nothing else would wake it for. Thread-safe.
 bool MayHaveToShed(const MemoryLedger& memory);

@@ -22,10 +22,26 @@ HttpPolicy::HttpPolicy(std::size_t connections_bytes_max, std::size_t receiving_
       connection_meter_(&memory->meter(MemoryAccount::kConnections)),
       body_meter_(&memory->meter(MemoryAccount::kRequests)) {}
 
-std::vector<HttpPolicy::Id> HttpPolicy::Open(Id id) {
-  connections_.emplace(id, Connection{.memory = MemoryHold(connection_meter_, kConnectionBytes)});
+std::vector<HttpPolicy::Id> HttpPolicy::Open(Id id, bool is_monitor) {
+  connections_[id] = {
+      .memory = MemoryHold(is_monitor ? monitor_meter_ : connection_meter_, kConnectionBytes),
+      .is_monitor = is_monitor};
   SetEvictable(id, true);
   return Evict();
+}
+
+bool HttpPolicy::BeginApiRequest(Id id) {
+  const auto found = connections_.find(id);
+  if (found == connections_.end() || !found->second.is_monitor) {
+    return true;
+  }
+  if (IsOverBudget()) {
+    return false;
+  }
+  SetEvictable(id, false);
+  found->second = {.memory = MemoryHold(connection_meter_, kConnectionBytes)};
+  SetEvictable(id, true);
+  return true;
 }
 
 void HttpPolicy::Close(Id id) {
@@ -46,11 +62,12 @@ void HttpPolicy::SetEvictable(Id id, bool is_evictable) {
   }
   Connection& connection = found->second;
   if (connection.evictable) {
-    evictable_.erase(*connection.evictable);
+    EvictableLike(connection).erase(*connection.evictable);
     connection.evictable.reset();
   }
   if (is_evictable) {
-    connection.evictable = evictable_.insert(evictable_.end(), id);
+    std::list<Id>& evictable = EvictableLike(connection);
+    connection.evictable = evictable.insert(evictable.end(), id);
   }
 }
 
@@ -59,13 +76,25 @@ bool HttpPolicy::IsEvictable(Id id) const {
   return found != connections_.end() && found->second.evictable.has_value();
 }
 
+bool HttpPolicy::IsOverBudget() const {
+  return connection_meter_.charged_bytes() >
+         std::min<std::uint64_t>(
+             connections_bytes_max_,
+             Budget::HttpConnections(memory_.Attainable(MemoryAccount::kConnections)));
+}
+
 std::vector<HttpPolicy::Id> HttpPolicy::Evict() {
-  const std::uint64_t bytes_max = std::min<std::uint64_t>(
-      connections_bytes_max_,
-      Budget::HttpConnections(memory_.Attainable(MemoryAccount::kConnections)));
+  // A small budget is left to clients too.
+  const std::uint64_t reserve =
+      std::min<std::uint64_t>(memory_.budget().monitor_reserve, connections_bytes_max_ / 8);
   std::vector<Id> evicted;
-  while (connection_meter_.charged_bytes() > bytes_max && !evictable_.empty()) {
-    evicted.push_back(evictable_.front());
+  while (IsOverBudget()) {
+    const bool exceeds_reserve = monitors_.size() > 1 && monitor_meter_.charged_bytes() > reserve;
+    const std::list<Id>& victims = exceeds_reserve ? monitors_ : evictable_clients_;
+    if (victims.empty()) {
+      break;
+    }
+    evicted.push_back(victims.front());
     Close(evicted.back());
   }
   return evicted;

@@ -30,8 +30,12 @@ class HttpPolicy {
 
   // ---- Connections. Those that a method returns must be closed. All methods ignore them from then on.
 
-  // Makes room for a new connection. If there is none, the result ends with `id`.
-  std::vector<Id> Open(Id id);
+  // Makes room for a new connection. If there is none, the result includes `id`. Monitors give way first, but only down
+  // to their reserve, which they may have even beyond the budget.
+  std::vector<Id> Open(Id id, bool is_monitor);
+  // Called for each request of the API. Returns false if the connection must be closed, because it was a monitor's and
+  // there is no room for a client's.
+  bool BeginApiRequest(Id id);
   void Close(Id id);
   // Sets what the connection holds beyond kConnectionBytes, such as a page.
   void SetExtraBytes(Id id, std::size_t bytes);
@@ -55,20 +59,29 @@ class HttpPolicy {
  private:
   struct Connection {
     MemoryHold memory;
-    std::optional<std::list<Id>::iterator> evictable = {};  // its place in evictable_
+    bool is_monitor = false;
+    std::optional<std::list<Id>::iterator> evictable = {};  // its place in EvictableLike()
   };
   struct Body {
     MemoryHold memory;
     Instant began;
   };
 
+  std::list<Id>& EvictableLike(const Connection& connection) {
+    return connection.is_monitor ? monitors_ : evictable_clients_;
+  }
+  bool IsOverBudget() const;
+
   const std::size_t connections_bytes_max_;
   const std::size_t receiving_bytes_max_;
   const MemoryLedger& memory_;
   MemoryMeter connection_meter_;
+  MemoryMeter monitor_meter_{&connection_meter_};
   MemoryMeter body_meter_;
   std::map<Id, Connection> connections_;
-  std::list<Id> evictable_;    // the least recently used first
+  // The least recently used first.
+  std::list<Id> evictable_clients_;
+  std::list<Id> monitors_;
   std::map<Id, Body> bodies_;  // the large ones
 };
 

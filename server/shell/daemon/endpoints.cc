@@ -177,10 +177,11 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     refused_ += admits ? 0 : 1;
     return admits;
   };
-  options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
+  options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted,
+                              bool is_monitor) {
     // The relay needs extra descriptors, so check the reserve again.
     if (LeavesDescriptors(connection, kKeptFromClients)) {
-      pages_->Serve(connection, peer, is_encrypted);
+      pages_->Serve(connection, peer, is_encrypted, is_monitor);
     } else {
       close(connection);
     }
@@ -221,8 +222,9 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     monitors.name = "monitors";
     monitors.anonymous.requires_credentials = [] { return true; };
     monitors.pages = find_page;
-    monitors.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
-      metrics_pages_->Serve(connection, peer, is_encrypted);
+    monitors.serve_http = [this](int connection, const std::string& peer, bool is_encrypted,
+                                 bool is_monitor) {
+      metrics_pages_->Serve(connection, peer, is_encrypted, is_monitor);
     };
     metrics_port_ = std::make_unique<rpc::Port>(std::move(monitors));
   }
@@ -284,8 +286,9 @@ rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
   options.after_turn = [this] { service_.Flush(); };
   options.pages = &FindPeerPage;
   options.api = api_;
-  options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
-    pages_->Serve(connection, peer, is_encrypted);
+  options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted,
+                              bool is_monitor) {
+    pages_->Serve(connection, peer, is_encrypted, is_monitor);
   };
   return options;
 }

@@ -216,6 +216,10 @@ struct HttpServer::Callbacks {
     if (!std::exchange(request.has_headers, true)) {
       request.is_for_api = self.api_.Serves(path);
       if (request.is_for_api) {
+        if (!self.policy_.BeginApiRequest(request.connection->id())) {
+          self.limits_.on_refused();
+          return MHD_NO;
+        }
         MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, kApiIdleSeconds);
       }
       return MHD_YES;  // responding right after the headers would close the connection
@@ -455,13 +459,15 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpA
   return server;
 }
 
-void HttpServer::Serve(int connection, std::string peer, bool is_encrypted) {
+void HttpServer::Serve(int connection, std::string peer, bool is_encrypted, bool is_monitor) {
   if (peer.empty()) {
     peer = rpc::PeerOf(connection, 0);
   }
   const net::MutexLock lock(mutex_);
-  accepted_.push_back(
-      {.descriptor = connection, .peer = std::move(peer), .is_encrypted = is_encrypted});
+  accepted_.push_back({.descriptor = connection,
+                       .peer = std::move(peer),
+                       .is_encrypted = is_encrypted,
+                       .is_monitor = is_monitor});
   WakeLocked();
 }
 
@@ -588,7 +594,7 @@ bool HttpServer::ProcessInbox() {
 
 void HttpServer::Add(Connection accepted) {
   const int descriptor = accepted.descriptor;
-  std::vector<rpc::HttpPolicy::Id> evicted = policy_.Open(accepted.id());
+  std::vector<rpc::HttpPolicy::Id> evicted = policy_.Open(accepted.id(), accepted.is_monitor);
   const bool is_refused = std::erase(evicted, accepted.id()) != 0;
   Evict(evicted);
   if (is_refused) {

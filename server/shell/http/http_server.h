@@ -51,8 +51,10 @@ class HttpServer {
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
-  // Takes ownership of a socket and serves it. `peer` is needed for a relayed connection. Thread-safe.
-  void Serve(int connection, std::string peer = "", bool is_encrypted = false);
+  // Takes ownership of a socket and serves it. `peer` is needed for a relayed connection. See rpc::HttpPolicy::Open() for
+  // `is_monitor`. Thread-safe.
+  void Serve(int connection, std::string peer = "", bool is_encrypted = false,
+             bool is_monitor = false);
 
  private:
   struct Request;
@@ -63,6 +65,7 @@ class HttpServer {
     int descriptor = -1;
     std::string peer;
     bool is_encrypted = false;
+    bool is_monitor = false;  // by its first request
     Request* request = nullptr;
     bool is_evicted = false;
   };

@@ -34,8 +34,8 @@ struct PortOptions : ConnectionOptions {
   // Decides whether to admit a connection from a host that has over half of all connections.
   std::function<bool(int connection)> admits_greedy = [](int) { return true; };
   // Takes ownership of an HTTP/1.1 connection. If null, such connections are closed.
-  std::function<void(int connection, const std::string& peer, bool is_encrypted)> serve_http =
-      nullptr;
+  std::function<void(int connection, const std::string& peer, bool is_encrypted, bool is_monitor)>
+      serve_http = nullptr;
   // Starts TLS on a new connection; null means plaintext.
   std::function<Socket::Tls(int descriptor)> start_tls = nullptr;
   // A client's certificate must name the address that it connects from.

@@ -24,6 +24,7 @@
 #include "server/shell/rpc/port_connection.h"
 #include "server/shell/rpc/port_state.h"
 #include "server/shell/rpc/relay.h"
+#include "server/shell/rpc/tls.h"
 
 namespace lockstep::server::rpc {
 namespace {
@@ -297,19 +298,19 @@ bool PortLoop::MaySleep(Instant now) {
 
 void PortLoop::Open(const Accepted& accepted) {
   const auto [id, descriptor, is_plaintext] = accepted;
-  const std::string peer = PeerOf(descriptor, id);
-  std::optional<ConnectionPolicy::Admission> admission;
-  if (!draining_) {
-    const net::MutexLock lock(port_.mutex);
-    admission = port_.policy.Open(id, peer.substr(0, peer.rfind(':')));
-  }
-  if (!admission) {
-    if (!draining_) {
-      options_.on_refused();
-    }
+  if (draining_) {
     close(descriptor);
     --connection_count_;
     return;
+  }
+  const std::string peer = PeerOf(descriptor, id);
+  ConnectionPolicy::Admission admission;
+  {
+    const net::MutexLock lock(port_.mutex);
+    admission = port_.policy.Open(id, peer.substr(0, peer.rfind(':')));
+  }
+  if (admission.displaced) {
+    Refuse(*admission.displaced);
   }
   const bool uses_tls = options_.start_tls != nullptr && !is_plaintext;
   Connection& connection =
@@ -318,11 +319,14 @@ void PortLoop::Open(const Accepted& accepted) {
                             id, descriptor, peer,
                             uses_tls ? options_.start_tls(descriptor) : Socket::Tls(), now_))
            .first->second;
-  connection.memory = std::move(admission->memory);
+  connection.memory = std::move(admission.memory);
   if (uses_tls != connection.socket.is_tls() ||
-      (admission->is_greedy && !options_.admits_greedy(descriptor))) {
+      (admission.is_greedy && !options_.admits_greedy(descriptor))) {
     Close(connection);
     return;
+  }
+  if (uses_tls && admission.is_reserved) {
+    PreferHttp1(connection.socket.tls());
   }
   SetEvents(descriptor, id, &connection.watched, EPOLLIN);
   Account(connection);
@@ -459,6 +463,9 @@ void PortLoop::DetectProtocol(Connection& connection, std::string first) {
       connection.first = std::move(first);
       return;
     }
+    if (!Identify(connection, /*is_monitor=*/false)) {
+      return;
+    }
     if (options_.memory != UnlimitedMemory()) {
       LimitUnsentBytes(connection.socket.descriptor());
     }
@@ -470,6 +477,10 @@ void PortLoop::DetectProtocol(Connection& connection, std::string first) {
     Receive(connection, first);
     return;
   }
+  const bool is_monitor = IsMonitorRequest(first);
+  if (!Identify(connection, is_monitor)) {
+    return;
+  }
   std::array<int, 2> pair{-1, -1};
   if (options_.serve_http == nullptr ||
       socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair.data()) != 0) {
@@ -477,7 +488,7 @@ void PortLoop::DetectProtocol(Connection& connection, std::string first) {
     return;
   }
   LimitUnsentBytes(connection.socket.descriptor());
-  options_.serve_http(pair[1], connection.peer, connection.socket.is_tls());
+  options_.serve_http(pair[1], connection.peer, connection.socket.is_tls(), is_monitor);
   connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
   PumpRelay(connection);
 }

@@ -87,6 +87,10 @@ class PortLoop final : public CallReturn {
   void StartUploadTurns();
   // Calls DetectProtocol() if the client passes SAN verification. Nothing is read while that is pending.
   void Admit(Connection& connection);
+  // Reports the client's first bytes to the policy. Returns false if that has closed the connection.
+  bool Identify(Connection& connection, bool is_monitor);
+  // Closes a connection of any loop for lack of memory.
+  void Refuse(std::uint64_t id);
   // Chooses HTTP/2 or the HTTP/1.1 relay by the client's first bytes.
   void DetectProtocol(Connection& connection, std::string first);
   void Receive(Connection& connection, std::string_view bytes);

@@ -23,6 +23,26 @@ std::size_t UnacknowledgedBytes(int connection) {
 
 }  // namespace
 
+bool PortLoop::Identify(Connection& connection, bool is_monitor) {
+  const std::uint64_t id = connection.id;
+  std::optional<std::uint64_t> refused;
+  {
+    const net::MutexLock lock(port_.mutex);
+    refused = port_.policy.Identify(id, is_monitor);
+  }
+  if (refused) {
+    Refuse(*refused);
+  }
+  return refused != id;
+}
+
+void PortLoop::Refuse(std::uint64_t id) {
+  WithConnection(id, [](PortLoop& loop, Connection& connection) {
+    loop.options_.on_refused();
+    loop.Close(connection);
+  });
+}
+
 std::size_t PortLoop::ReadableBytes(Connection& connection) {
   if (connection.awaits_upload) {
     return 0;
@@ -159,8 +179,7 @@ void PortLoop::Shed() {
       loop.Run([&loop] { loop.Shed(); });
       return;
     }
-    options_.on_refused();
-    Close(*connections_.at(*id));
+    Refuse(*id);
   }
 }
 

@@ -118,12 +118,14 @@ absl::Status ApplyPolicy(SSL_CTX* tls, const TlsPolicy& policy) {
 }
 
 // ALPN: selects "h2" or "http/1.1". A client without ALPN is admitted too: its first bytes decide.
-int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_length,
+int ChooseProtocol(SSL* tls, const unsigned char** chosen, unsigned char* chosen_length,
                    const unsigned char* offered, unsigned int offered_length, void*) {
-  static constexpr std::array<unsigned char, 12> kServed = {2,   'h', '2', 8,   'h', 't',
-                                                            't', 'p', '/', '1', '.', '1'};
+  const std::string_view served =
+      SSL_get_app_data(tls) == nullptr ? "\2h2\10http/1.1" : "\10http/1.1\2h2";
   unsigned char* found = nullptr;
-  if (SSL_select_next_proto(&found, chosen_length, kServed.data(), kServed.size(), offered,
+  if (SSL_select_next_proto(&found, chosen_length,
+                            reinterpret_cast<const unsigned char*>(served.data()),
+                            static_cast<unsigned int>(served.size()), offered,
                             offered_length) != OPENSSL_NPN_NEGOTIATED) {
     return SSL_TLSEXT_ERR_ALERT_FATAL;
   }
@@ -278,6 +280,9 @@ absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings set
                              std::bind_front(&BuildServerContext, std::move(settings))));
   return std::unique_ptr<TlsServer>(new TlsServer(std::move(files), is_self_signed));
 }
+
+// Any pointer marks the connection for ChooseProtocol().
+void PreferHttp1(SSL* tls) { SSL_set_app_data(tls, tls); }
 
 Socket::Tls TlsServer::Start(int descriptor) {
   Socket::Tls tls;

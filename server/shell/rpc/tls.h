@@ -119,6 +119,9 @@ struct TlsServerSettings {
   TlsPolicy policy;
 };
 
+// Makes a connection of TlsServer choose HTTP/1.1 if its client offers that. Call it before the handshake.
+void PreferHttp1(SSL* tls);
+
 // Thread-safe.
 class TlsServer {
  public:

@@ -27,7 +27,7 @@ class ConnectionPolicyTest : public testing::Test {
   void Start() {
     policy_.emplace(limits_, &ledger_, &usage_);
     for (Id id = 1; id <= 9; ++id) {
-      ASSERT_TRUE(policy_->Open(id, id == 1 ? "user" : "flood"));
+      ASSERT_FALSE(policy_->Open(id, id == 1 ? "user" : "flood").is_reserved);
     }
   }
 
@@ -111,7 +111,7 @@ TEST_F(ConnectionPolicyTest, NewConnectionsDoNotStarveALastingOne) {
   usage_.receiving_bytes = 2;
   int turns = 0;
   for (Id id = 10; id < 50; ++id) {
-    ASSERT_TRUE(policy_->Open(id, "user"));
+    policy_->Open(id, "user");
     policy_->ReadableBytes(id, 100);
     policy_->ReadableBytes(1, 100);
     const Id next = policy_->StartTurns({}).at(0);
@@ -141,6 +141,30 @@ TEST_F(ConnectionPolicyTest, ClosesLargeThenOldestAnonymousConnectionsOfTheHeavi
   }
   EXPECT_EQ(policy_->SetAnonymousBytes(7, 3 * kSmall), Ids({7, 2}));
   EXPECT_EQ(policy_->SetAnonymousBytes(3, 2 * kSmall), Ids());
+}
+
+TEST_F(ConnectionPolicyTest, OnlyMonitorsKeepTheirPlacesInTheReserve) {
+  Start();
+  const MemoryHold others(ledger_.meter(MemoryAccount::kConnections), 64 << 20);
+  EXPECT_TRUE(policy_->Open(10, "flood").is_reserved);
+  EXPECT_EQ(policy_->Identify(10, /*is_monitor=*/true), std::nullopt);
+  policy_->Open(11, "flood");
+  EXPECT_EQ(policy_->Identify(11, /*is_monitor=*/false), 11U);
+  for (Id id = 100; id < 200; ++id) {
+    EXPECT_EQ(policy_->Open(id, "flood").displaced,
+              id < 116 ? std::nullopt : std::optional(id - 16));
+  }
+}
+
+TEST_F(ConnectionPolicyTest, SheddingSparesAMonitor) {
+  Start();
+  for (Id id = 1; id <= 8; ++id) {
+    policy_->Identify(id, /*is_monitor=*/id == 8);
+  }
+  const MemoryHold others(ledger_.meter(MemoryAccount::kConnections), 64 << 20);
+  ASSERT_TRUE(policy_->BeginShedding({}, Seconds(1)));
+  EXPECT_EQ(policy_->NextToShed(), 7U);
+  EXPECT_EQ(policy_->Identify(9, /*is_monitor=*/true), std::nullopt);
 }
 
 }  // namespace
