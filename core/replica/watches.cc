@@ -23,9 +23,15 @@ constexpr std::size_t kWatchesOfStreamMax = 200'000;
 constexpr std::uint64_t kWatchBytes = 1024;
 
 // A watch with long keys counts as several. It and the index of watches each have a copy of them.
-std::uint64_t MemoryOfWatch(const kv::KeyRange& keys) {
-  return std::max<std::uint64_t>(kWatchBytes,
-                                 kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()));
+std::uint64_t MemoryOfWatch(const kv::KeyRange& keys, std::string_view user) {
+  return std::max<std::uint64_t>(
+      kWatchBytes, kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()) + user.size());
+}
+
+// Empty if the watch was created without a user.
+std::string_view UserOfWatch(const CreateWatch& watch) {
+  const bool has_user = watch.credentials.proof == kv::Credentials::Proof::kCertificate;
+  return has_user ? std::string_view(watch.credentials.name) : std::string_view();
 }
 
 // Returns why the watch must not exist. A fenced cluster makes no revisions, so its watches would stay silent.
@@ -185,17 +191,18 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
     return refuse(WatchRefused::Reason::kIdTaken);
   }
   const std::uint64_t watches_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
+  const std::string_view user = authorizer.sender().name;
   if (stream.watches.size() >= kWatchesOfStreamMax ||
-      (bytes_ + MemoryOfWatch(keys) - 1) / kWatchBytes >= watches_max) {
+      (bytes_ + MemoryOfWatch(keys, user) - 1) / kWatchBytes >= watches_max) {
     return refuse(WatchRefused::Reason::kTooMany);
   }
-  bytes_ += MemoryOfWatch(keys);
+  bytes_ += MemoryOfWatch(keys, user);
   auto watch = std::make_unique<Watch>();
   watch->number = ++last_number_;
   watch->stream = &stream;
   watch->request = request;
   // A watch outlives its token, for as long as its user has the permission.
-  if (const std::string_view user = authorizer.sender().name; !user.empty()) {
+  if (!user.empty()) {
     watch->request.credentials = {kv::Credentials::Proof::kCertificate, std::string(user)};
   }
   watch->id = request.id;
@@ -209,7 +216,8 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   Watch& created = *watch;
   stream.watches.emplace(created.id, &created);
   watches_.emplace(created.number, std::move(watch));
-  Send(stream, WatchCreated{created.id, machine.revision(), std::string(authorizer.sender().name)});
+  by_user_.insert({{UserOfWatch(created.request), created.number}, &created});
+  Send(stream, WatchCreated{created.id, machine.revision(), std::string(user)});
   if (request.tells_progress) {
     next_progress_ = std::min(next_progress_, now + progress_interval_);
   }
@@ -242,8 +250,40 @@ void Watches::Cancel(Stream& stream, WatchId id) {
   }
 }
 
-void Watches::CancelDenied(const kv::Machine& machine) {
-  for (auto each = watches_.begin(); each != watches_.end();) {
+void Watches::BeginRecheckIfDue(const kv::Machine& machine) {
+  const Access access{machine.auth().state(), machine.standby().state().mode};
+  const std::optional<Access> before = std::exchange(checked_, access);
+  if (before == access) {
+    return;
+  }
+  // A snapshot may interrupt a recheck. A standby takes its auth revision from another cluster.
+  if (!before || recheck_ || before->mode != access.mode ||
+      before->auth.is_enabled != access.auth.is_enabled ||
+      before->auth.revision > access.auth.revision) {
+    recheck_ = Recheck{};
+  } else if (machine.auth().last_revocation() > before->auth.revision) {
+    recheck_ = Recheck{.since = before->auth.revision};
+  }
+}
+
+bool Watches::CancelDenied(const kv::Machine& machine) {
+  if (!recheck_) {
+    return true;
+  }
+  const std::optional<std::uint64_t> since = recheck_->since;
+  auto each = by_user_.lower_bound({recheck_->next.first, recheck_->next.second});
+  while (each != by_user_.end()) {
+    if (synced_slice_.left() == 0) {
+      recheck_->next = each->first;
+      return false;
+    }
+    const std::string_view name = each->first.first;
+    const kv::UserRow* const user = machine.auth().FindUser(name);
+    synced_slice_.Use({.items = 0, .units = 2 + (user == nullptr ? 0 : user->roles.size())});
+    if (since && machine.auth().LastRevocationOf(name) <= *since) {
+      each = by_user_.upper_bound({name, last_number_});
+      continue;
+    }
     Watch& watch = *(each++)->second;
     const auto denial =
         DenialOf(watch.request, machine.Authorize(watch.request.credentials), machine);
@@ -252,6 +292,8 @@ void Watches::CancelDenied(const kv::Machine& machine) {
       Erase(watch);
     }
   }
+  recheck_.reset();
+  return true;
 }
 
 void Watches::Erase(Watch& watch) {
@@ -263,8 +305,9 @@ void Watches::Erase(Watch& watch) {
   }
   awaiting_values_.erase(watch.number);
   ReleaseTicket(watch);
-  bytes_ -= MemoryOfWatch(watch.request.keys);
+  bytes_ -= MemoryOfWatch(watch.request.keys, UserOfWatch(watch.request));
   watch.stream->watches.erase(watch.id);
+  by_user_.erase({UserOfWatch(watch.request), watch.number});
   auto erased = watches_.extract(watch.number);
   if (fan_out_ != nullptr) {
     watch.state = Watch::State::kErased;
@@ -404,6 +447,10 @@ void Watches::Installed(const kv::Machine& machine) {
   }
   AbortCatchUp();
   change_index_ = {};
+  if (machine.is_unloaded() && recheck_) {  // it cannot go on, and must not make the node spin
+    recheck_.reset();
+    checked_.reset();
+  }
   if (machine.revision() <= synced_revision_) {
     return;
   }
@@ -435,10 +482,9 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
   if (!FanOut(machine, now)) {
     return;
   }
-  const kv::ClusterMode mode = machine.standby().state().mode;
-  if (std::pair(std::exchange(auth_, machine.auth().state()), std::exchange(mode_, mode)) !=
-      std::pair(machine.auth().state(), mode)) {
-    CancelDenied(machine);
+  BeginRecheckIfDue(machine);
+  if (!CancelDenied(machine)) {
+    return;  // a watch that is no longer permitted must not catch up
   }
   AdmitWaiting();
   CatchUp(machine, now);

@@ -52,8 +52,8 @@ class Watches {
 
   // Produces the responses that are due. Call it after each input, and after each entry that changes permissions.
   void Proceed(const kv::Machine& machine, Instant now);
-  // Returns true while a fan-out is paused. No entry may be applied meanwhile.
-  bool is_fanning_out() const { return fan_out_ != nullptr; }
+  // Returns true while a fan-out, or a check of permissions, is paused. No entry may be applied meanwhile.
+  bool is_fanning_out() const { return fan_out_ != nullptr || recheck_.has_value(); }
   // Starts the next slices, and returns the work done in the last ones.
   kv::Effort RenewSlices();
   // Must be called after the machine was replaced or unloaded.
@@ -106,10 +106,24 @@ class Watches {
     std::vector<std::uint64_t> waiting;   // unsynced watches that wait for capacity
   };
   struct Job;
+  // What decides whether a watch may exist.
+  struct Access {
+    kv::AuthRow auth;
+    kv::ClusterMode mode = kv::ClusterMode::kActive;
+    friend bool operator==(const Access&, const Access&) = default;
+  };
+  // A walk through by_user_ that cancels the watches which are no longer permitted.
+  struct Recheck {
+    // It skips the users who have lost nothing after this auth revision. Nullopt: it skips none.
+    std::optional<std::uint64_t> since = {};
+    std::pair<std::string, std::uint64_t> next = {};
+  };
 
   void Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine, Instant now);
   void Cancel(Stream& stream, WatchId id);
-  void CancelDenied(const kv::Machine& machine);
+  void BeginRecheckIfDue(const kv::Machine& machine);
+  // Returns false if the recheck has paused.
+  bool CancelDenied(const kv::Machine& machine);
   void Erase(Watch& watch);
   void SendProgressIfSynced(Stream& stream, Revision revision);
 
@@ -172,6 +186,8 @@ class Watches {
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number
+  std::map<std::pair<std::string_view, std::uint64_t>, Watch*>
+      by_user_;  // their requests hold the names
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;
 
@@ -186,9 +202,10 @@ class Watches {
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;
-  bool is_active_ = true;                            // the cluster, at the last Proceed()
-  kv::ClusterMode mode_ = kv::ClusterMode::kActive;  // when the watches were last checked
-  kv::AuthRow auth_;                                 // the auth state at the last permission check
+  bool is_active_ = true;  // the cluster, at the last Proceed()
+  std::optional<Access> checked_ =
+      Access();  // when the last recheck began; nullopt if it was abandoned
+  std::optional<Recheck> recheck_;
   std::vector<WatchResponse> responses_;
   // The WatchCreated in responses_ whose watches start in the past.
   struct Creation {

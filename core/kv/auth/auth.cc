@@ -5,6 +5,7 @@
 #include <limits>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/format/tables.h"
 
@@ -33,8 +34,11 @@ bool IsValid(const Permission& permission) {
 // A user or role grows with each grant, and is stored in one row.
 template <class Named>
 bool CanGrowBy(const Named& row, std::size_t bytes) {
-  return ToRow(row).content.size() + bytes <= kCommandBytesMax;
+  return ContentBytes(row) + bytes <= kCommandBytesMax;
 }
+
+std::uint64_t RowIdOfNamed(const UserRow& row) { return RowIdOf(Table::kUsers, row.number.value); }
+std::uint64_t RowIdOfNamed(const RoleRow& row) { return RowIdOf(Table::kRoles, row.number.value); }
 
 template <class Map>
 std::vector<std::string> NamesOf(const Map& map) {
@@ -47,6 +51,32 @@ std::vector<std::string> NamesOf(const Map& map) {
 // No key is empty, so a range from the empty key begins at a zero byte.
 std::string_view FirstKeyOf(std::string_view key) { return key.empty() ? kNoEnd : key; }
 
+// ---- Memory. Each string is in the decoded row and in the encoded one. A name is also the key of its map.
+
+// The nodes of a user, role or token in all maps, and what the allocator adds to its strings.
+constexpr std::uint64_t kAuthRowBytes = 448;
+
+std::uint64_t MemoryOfNamed(std::string_view name, std::string_view password_hash = {}) {
+  return kAuthRowBytes + 3 * name.size() + 2 * password_hash.size();
+}
+
+// A vector may be half empty.
+std::uint64_t MemoryOfGrant(std::string_view role) {
+  return 2 * (sizeof(std::string) + role.size()) + 16;
+}
+
+std::uint64_t MemoryOfGrant(const Permission& permission) {
+  return 2 * (sizeof(Permission) + permission.key.size() + permission.end.size()) + 32;
+}
+
+std::uint64_t MemoryOfInterval(std::size_t key_bytes) {
+  return sizeof(KeySet::Interval) + key_bytes + 16;
+}
+
+std::uint64_t MemoryOfToken(std::string_view user, std::string_view digest) {
+  return kAuthRowBytes + 2 * (user.size() + digest.size());
+}
+
 }  // namespace
 
 std::optional<Auth> Auth::FromRows(const Summary& summary, const AuthRows& rows,
@@ -58,12 +88,19 @@ std::optional<Auth> Auth::FromRows(const Summary& summary, const AuthRows& rows,
     is_consistent =
         is_consistent && row.number <= summary.applied_index && map.emplace(key, value).second;
   };
-  for (const UserRow& user : rows.users) add(user, auth.users_, user.name, user);
-  for (const RoleRow& role : rows.roles) add(role, auth.roles_, role.name, role);
+  // The rows do not say who has lost a permission since the state that they replace.
+  auth.last_revocation_ = auth.state_.revision;
+  for (const UserRow& user : rows.users) {
+    add(user, auth.users_, user.name, User{user, auth.last_revocation_});
+  }
+  for (const RoleRow& role : rows.roles) add(role, auth.roles_, role.name, Role{role});
+  for (auto& [name, user] : auth.users_) auth.Derive(user);
+  for (auto& [name, role] : auth.roles_) auth.Derive(role);
   for (const AlarmRow& row : rows.alarms) add(row, auth.alarms_, row.alarm, row.number);
   for (const TokenRow& token : rows.tokens) {
     add(token, auth.tokens_, token.number, token);
     auth.expiries_.insert(ExpiryOf(token));
+    auth.bytes_ += MemoryOfToken(token.user, token.digest);
   }
   const UserRow* const root = auth.FindUser(kRoot);
   if (!is_consistent || (auth.is_enabled() && (root == nullptr || !HasRootRole(*root)))) {
@@ -112,32 +149,100 @@ bool Auth::IsNewer(const Credentials& credentials, Index applied) const {
 
 const UserRow* Auth::FindUser(std::string_view name) const {
   const auto found = users_.find(name);
-  return found == users_.end() ? nullptr : &found->second;
+  return found == users_.end() ? nullptr : &found->second.row;
 }
 
-bool Auth::Permits(std::string_view name, Permission::Type type, std::string_view key,
+// A range may need the adjoining intervals of several roles.
+bool Auth::Permits(std::string_view user, Permission::Type type, std::string_view key,
                    std::string_view end) const {
-  auto keys = permission_cache_.find(name);
-  if (keys == permission_cache_.end()) {
-    const UserRow* const user = FindUser(name);
-    if (user == nullptr) return false;
-    std::vector<KeyRange> readable;
-    std::vector<KeyRange> writable;
-    for (const std::string& granted : user->roles) {
-      const auto role = roles_.find(granted);
-      if (role == roles_.end()) continue;
-      for (const Permission& each : role->second.permissions) {
-        if (each.type != Permission::Type::kWrite) readable.push_back({each.key, each.end});
-        if (each.type != Permission::Type::kRead) writable.push_back({each.key, each.end});
-      }
-    }
-    keys = permission_cache_.emplace(user->name, Keys{KeySet(readable), KeySet(writable)}).first;
+  key = FirstKeyOf(key);
+  while (const KeySet::Interval* const permitted = FindPermitted(user, type, key)) {
+    if (!permitted->end.has_value() || (end != kNoEnd && end <= *permitted->end)) return true;
+    key = *permitted->end;
   }
-  return (type == Permission::Type::kRead ? keys->second.readable : keys->second.writable)
-      .Covers(key, end);
+  return false;
+}
+
+const KeySet::Interval* Auth::FindPermitted(std::string_view name, Permission::Type type,
+                                            std::string_view key) const {
+  const UserRow* const user = FindUser(name);
+  if (user == nullptr) return nullptr;
+  const KeySet::Interval* last = nullptr;
+  for (const std::string& granted : user->roles) {
+    const auto role = roles_.find(granted);
+    if (role == roles_.end()) continue;
+    const KeySet& keys =
+        type == Permission::Type::kRead ? role->second.readable : role->second.writable;
+    const KeySet::Interval* const found = keys.Find(key);
+    if (found == nullptr) continue;
+    if (!found->end.has_value()) return found;
+    if (last == nullptr || last->end < found->end) last = found;
+  }
+  return last;
+}
+
+std::uint64_t Auth::LastRevocationOf(std::string_view name) const {
+  const auto user = users_.find(name);
+  if (user == users_.end()) return last_revocation_;
+  std::uint64_t last = user->second.last_revocation;
+  for (const std::string& granted : user->second.row.roles) {
+    if (const auto role = roles_.find(granted); role != roles_.end()) {
+      last = std::max(last, role->second.last_revocation);
+    }
+  }
+  return last;
 }
 
 // ---- Users and roles
+
+void Auth::Derive(User& user) {
+  std::uint64_t bytes = MemoryOfNamed(user.row.name, user.row.password_hash);
+  for (const std::string& role : user.row.roles) bytes += MemoryOfGrant(role);
+  bytes_ += bytes - std::exchange(user.bytes, bytes);
+}
+
+void Auth::Derive(Role& role) {
+  // The old sets are freed first, because the role's memory is counted only once.
+  role.readable = KeySet();
+  role.writable = KeySet();
+  role.readable = KeySet(role.row.permissions, Permission::Type::kRead);
+  role.writable = KeySet(role.row.permissions, Permission::Type::kWrite);
+  std::uint64_t bytes =
+      MemoryOfNamed(role.row.name) + role.readable.bytes() + role.writable.bytes();
+  for (const Permission& permission : role.row.permissions) bytes += MemoryOfGrant(permission);
+  bytes_ += bytes - std::exchange(role.bytes, bytes);
+}
+
+void Auth::Save(auto& user_or_role) {
+  // The old row is freed first. It may have megabytes, which are counted only once.
+  if (const bool is_new = user_or_role.bytes == 0; !is_new)
+    rows_.Erase(RowIdOfNamed(user_or_role.row));
+  Derive(user_or_role);
+  rows_.Put(ToRow(user_or_role.row));
+}
+
+std::uint64_t Auth::GrowthOf(const AuthChange& change) {
+  const Permission& permission = change.permission;
+  switch (change.action) {
+    case Action::kAddUser:
+      return MemoryOfNamed(change.user, change.password_hash);
+    case Action::kChangePassword:
+      return 2 * change.password_hash.size();
+    case Action::kGrantRole:
+      return MemoryOfGrant(change.role);
+    case Action::kAddRole:
+      return MemoryOfNamed(change.role);
+    case Action::kGrantPermission:
+      return MemoryOfGrant(permission) +
+             2 * MemoryOfInterval(2 * permission.key.size() + permission.end.size() + 1);
+    default:
+      return 0;
+  }
+}
+
+std::uint64_t Auth::GrowthOf(const LogIn& log_in) {
+  return MemoryOfToken(log_in.user, log_in.token_digest);
+}
 
 std::optional<Reason> Auth::Execute(const AuthChange& change, Index index) {
   switch (change.action) {
@@ -153,16 +258,18 @@ std::optional<Reason> Auth::Execute(const AuthChange& change, Index index) {
                          .password_hash = change.no_password ? "" : change.password_hash,
                          .no_password = change.no_password,
                          .password_revision = state_.revision + 1};
-      if (!users_.emplace(user.name, user).second) return Reason::kUserExists;
-      rows_.Put(ToRow(user));
+      const auto [added, is_new] = users_.emplace(user.name, User{user});
+      if (!is_new) return Reason::kUserExists;
+      Save(added->second);
       BumpRevision();
       return std::nullopt;
     }
     case Action::kAddRole: {
       if (change.role.empty()) return Reason::kRoleNameEmpty;
       const RoleRow role{.number = index, .name = change.role};
-      if (!roles_.emplace(role.name, role).second) return Reason::kRoleExists;
-      rows_.Put(ToRow(role));
+      const auto [added, is_new] = roles_.emplace(role.name, Role{role});
+      if (!is_new) return Reason::kRoleExists;
+      Save(added->second);
       BumpRevision();
       return std::nullopt;
     }
@@ -198,13 +305,15 @@ std::optional<Reason> Auth::ChangeUser(const AuthChange& change) {
   if (removes_root && is_enabled()) return Reason::kInvalidAuthChange;
   const auto found = users_.find(change.user);
   if (found == users_.end()) return Reason::kUserNotFound;
-  UserRow& user = found->second;
+  UserRow& user = found->second.row;
   const auto role = std::lower_bound(user.roles.begin(), user.roles.end(), change.role);
   const bool has_role = role != user.roles.end() && *role == change.role;
   if (change.action == Action::kDeleteUser) {
     RemoveTokensOf(user.name);
-    rows_.Erase(RowIdOf(Table::kUsers, user.number.value));
+    rows_.Erase(RowIdOfNamed(user));
+    bytes_ -= found->second.bytes;
     users_.erase(found);
+    RecordRevocation();
     BumpRevision();
     return std::nullopt;
   }
@@ -220,8 +329,10 @@ std::optional<Reason> Auth::ChangeUser(const AuthChange& change) {
   } else {
     if (!has_role) return Reason::kRoleNotGranted;
     user.roles.erase(role);
+    user.roles.shrink_to_fit();
+    found->second.last_revocation = RecordRevocation();
   }
-  rows_.Put(ToRow(user));
+  Save(found->second);
   BumpRevision();
   return std::nullopt;
 }
@@ -234,12 +345,16 @@ std::optional<Reason> Auth::ChangeRole(const AuthChange& change) {
   }
   const auto found = roles_.find(change.role);
   if (found == roles_.end()) return Reason::kRoleNotFound;
-  RoleRow& role = found->second;
+  RoleRow& role = found->second.row;
   if (change.action == Action::kDeleteRole) {
     for (auto& [name, user] : users_) {
-      if (std::erase(user.roles, role.name) > 0) rows_.Put(ToRow(user));
+      if (std::erase(user.row.roles, role.name) == 0) continue;
+      user.row.roles.shrink_to_fit();
+      user.last_revocation = RecordRevocation();
+      Save(user);
     }
-    rows_.Erase(RowIdOf(Table::kRoles, role.number.value));
+    rows_.Erase(RowIdOfNamed(role));
+    bytes_ -= found->second.bytes;
     roles_.erase(found);
     BumpRevision();
     return std::nullopt;
@@ -250,9 +365,12 @@ std::optional<Reason> Auth::ChangeRole(const AuthChange& change) {
   };
   if (change.action == Action::kRevokePermission) {
     if (std::erase_if(all, has_range) == 0) return Reason::kPermissionNotGranted;
+    all.shrink_to_fit();
+    found->second.last_revocation = RecordRevocation();
   } else if (std::any_of(all.begin(), all.end(), has_range)) {
     std::replace_if(all.begin(), all.end(), has_range,
-                    permission);  // etcd's files may have duplicates
+                    permission);                         // etcd's files may have duplicates
+    found->second.last_revocation = RecordRevocation();  // the new type may permit less
   } else if (CanGrowBy(role, permission.key.size() + permission.end.size())) {
     all.insert(std::find_if(all.begin(), all.end(),
                             [&](const Permission& each) { return each.key > permission.key; }),
@@ -260,7 +378,7 @@ std::optional<Reason> Auth::ChangeRole(const AuthChange& change) {
   } else {
     return Reason::kInvalidAuthChange;
   }
-  rows_.Put(ToRow(role));
+  Save(found->second);
   BumpRevision();
   return std::nullopt;
 }
@@ -280,22 +398,67 @@ std::optional<Reason> Auth::ReplaceUsersAndRoles(const AuthRows& rows, Index las
       RemoveToken(token.number);
     }
   }
-  for (const auto& [name, user] : users_) rows_.Erase(RowIdOf(Table::kUsers, user.number.value));
-  for (const auto& [name, role] : roles_) rows_.Erase(RowIdOf(Table::kRoles, role.number.value));
+  const auto erase_all = [this](const auto& map) {
+    for (const auto& [name, each] : map) {
+      rows_.Erase(RowIdOfNamed(each.row));
+      bytes_ -= each.bytes;
+    }
+  };
+  const auto put_all = [this](const auto& map) {
+    for (const auto& [name, each] : map) {
+      rows_.Put(ToRow(each.row));
+      bytes_ += each.bytes;
+    }
+  };
+  erase_all(users_);
+  erase_all(roles_);
   state_ = next->state_;
+  last_revocation_ = next->last_revocation_;
   users_ = std::move(next->users_);
   roles_ = std::move(next->roles_);
   rows_.Put(ToRow(state_));
-  for (const auto& [name, user] : users_) rows_.Put(ToRow(user));
-  for (const auto& [name, role] : roles_) rows_.Put(ToRow(role));
-  permission_cache_.clear();
+  put_all(users_);
+  put_all(roles_);
   return std::nullopt;
 }
 
 void Auth::BumpRevision() {
   ++state_.revision;
   rows_.Put(ToRow(state_));
-  permission_cache_.clear();
+}
+
+Auth::ResultSize Auth::SizeOfResult(const AuthQuery& query) const {
+  ResultSize size;
+  const auto add = [&size](const std::string& each) {
+    ++size.strings;
+    size.bytes += each.size();
+  };
+  switch (query.kind) {
+    using enum AuthQuery::Kind;
+    case kUsers:
+      for (const auto& [name, user] : users_) add(name);
+      break;
+    case kRoles:
+      for (const auto& [name, role] : roles_) add(name);
+      break;
+    case kUser:
+      if (const UserRow* const user = FindUser(query.name)) std::ranges::for_each(user->roles, add);
+      break;
+    case kRole:
+      if (const auto role = roles_.find(query.name); role != roles_.end()) {
+        for (const Permission& permission : role->second.row.permissions) {
+          add(permission.key);
+          add(permission.end);
+        }
+      }
+      break;
+    case kStatus:
+    case kRequireUser:
+    case kRequireRoot:
+    case kPasswordHash:
+      break;
+  }
+  return size;
 }
 
 std::optional<Reason> Auth::Read(const AuthQuery& query, AuthInfo* info) const {
@@ -316,7 +479,7 @@ std::optional<Reason> Auth::Read(const AuthQuery& query, AuthInfo* info) const {
     if (query.name == kRoot) {
       info->permissions = {{"", std::string(kNoEnd), Permission::Type::kReadWrite}};
     } else {
-      info->permissions = role->second.permissions;
+      info->permissions = role->second.row.permissions;
     }
   } else if (query.kind == Kind::kPasswordHash) {
     if (!is_enabled()) return Reason::kAuthNotEnabled;
@@ -354,11 +517,14 @@ void Auth::AddToken(TokenRow token) {
   rows_.Put(ToRow(token));
   expiries_.insert(ExpiryOf(token));
   const Index number = token.number;
-  tokens_.insert_or_assign(number, std::move(token));
+  const std::uint64_t bytes = MemoryOfToken(token.user, token.digest);
+  if (tokens_.insert_or_assign(number, std::move(token)).second) bytes_ += bytes;
 }
 
 void Auth::RemoveToken(Index number) {
-  expiries_.erase(ExpiryOf(tokens_.extract(number).mapped()));
+  const TokenRow token = std::move(tokens_.extract(number).mapped());
+  expiries_.erase(ExpiryOf(token));
+  bytes_ -= MemoryOfToken(token.user, token.digest);
   rows_.Erase(RowIdOf(Table::kTokens, number.value));
 }
 
@@ -404,10 +570,12 @@ bool Auth::HasAlarm(Alarm::Type type) const {
                      [type](const auto& each) { return each.first.type == type; });
 }
 
-KeySet::KeySet(const std::vector<KeyRange>& ranges) {
+KeySet::KeySet(const std::vector<Permission>& permissions, Permission::Type type) {
   std::vector<Interval> all;
-  for (const auto& [key, end] : ranges) {
-    Interval interval{.begin = std::string(FirstKeyOf(key)), .end = end.empty() ? key + '\0' : end};
+  for (const auto& [key, end, granted] : permissions) {
+    if (granted != type && granted != Permission::Type::kReadWrite) continue;
+    Interval interval{.begin = std::string(FirstKeyOf(key)),
+                      .end = end.empty() ? absl::StrCat(key, std::string(1, '\0')) : end};
     if (end == kNoEnd) interval.end.reset();
     if (!interval.end.has_value() || interval.begin < *interval.end)
       all.push_back(std::move(interval));
@@ -420,23 +588,31 @@ KeySet::KeySet(const std::vector<KeyRange>& ranges) {
       continue;
     }
     std::optional<std::string>& end = intervals_.back().end;
-    if (!end.has_value()) return;
+    if (!end.has_value()) break;
     if (*end < next.begin) {
       intervals_.push_back(std::move(next));
     } else if (!next.end.has_value() || *end < *next.end) {
       end = std::move(next.end);
     }
   }
+  intervals_.shrink_to_fit();
 }
 
-bool KeySet::Covers(std::string_view key, std::string_view end) const {
-  key = FirstKeyOf(key);
+const KeySet::Interval* KeySet::Find(std::string_view key) const {
   const auto after = std::upper_bound(
       intervals_.begin(), intervals_.end(), key,
       [](std::string_view wanted, const Interval& each) { return wanted < each.begin; });
-  if (after == intervals_.begin()) return false;
-  const std::optional<std::string>& limit = std::prev(after)->end;
-  return !limit.has_value() || (key < *limit && end != kNoEnd && end <= *limit);
+  if (after == intervals_.begin()) return nullptr;
+  const Interval& found = *std::prev(after);
+  return !found.end.has_value() || key < *found.end ? &found : nullptr;
+}
+
+std::uint64_t KeySet::bytes() const {
+  std::uint64_t bytes = 0;
+  for (const auto& [begin, end] : intervals_) {
+    bytes += MemoryOfInterval(begin.size() + (end.has_value() ? end->size() : 0));
+  }
+  return bytes;
 }
 
 }  // namespace lockstep::kv

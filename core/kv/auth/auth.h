@@ -35,21 +35,24 @@ struct Principal {
   std::optional<Reason> error = {};
 };
 
-// A union of ranges of keys.
+// The keys that the permissions of one role let its users read, or write.
 class KeySet {
  public:
-  KeySet() = default;
-  explicit KeySet(const std::vector<KeyRange>& ranges);
-
-  // Returns true if the set contains the whole range [key, end), in etcd's encoding. For an empty range it checks only
-  // `key`.
-  bool Covers(std::string_view key, std::string_view end) const;
-
- private:
   struct Interval {
     std::string begin;
     std::optional<std::string> end;  // exclusive; nullopt if unbounded
   };
+
+  KeySet() = default;
+  // `type` is kRead or kWrite.
+  KeySet(const std::vector<Permission>& permissions, Permission::Type type);
+
+  // Returns the interval that contains `key`, or null.
+  const Interval* Find(std::string_view key) const;
+  // The memory of the intervals.
+  std::uint64_t bytes() const;
+
+ private:
   std::vector<Interval> intervals_;  // ascending, with gaps between them
 };
 
@@ -72,6 +75,13 @@ class Auth {
   // Whether the roles of the user, other than root, cover the range. `type` is kRead or kWrite.
   bool Permits(std::string_view user, Permission::Type type, std::string_view key,
                std::string_view end) const;
+  // Of the intervals in the user's roles that contain `key`, returns the one that ends last, or null.
+  const KeySet::Interval* FindPermitted(std::string_view user, Permission::Type type,
+                                        std::string_view key) const;
+  // The auth revision of the last change that may have taken a permission from anybody; or from this user, who has lost
+  // all if it does not exist. Only this member's memory has these. Loaded users count as changed.
+  std::uint64_t last_revocation() const { return last_revocation_; }
+  std::uint64_t LastRevocationOf(std::string_view user) const;
 
   // These four functions have no effect if they return an error. `index` and `now` are those of the log entry.
   std::optional<Reason> Execute(const AuthChange& change, Index index);
@@ -82,6 +92,12 @@ class Auth {
   // REQUIRES: the numbers of the users and roles are new, and at most `last_number`.
   std::optional<Reason> ReplaceUsersAndRoles(const AuthRows& rows, Index last_number);
   std::optional<Reason> Read(const AuthQuery& query, AuthInfo* info) const;
+  // The names and keys that Read() would copy into lists.
+  struct ResultSize {
+    std::uint64_t strings = 0;
+    std::uint64_t bytes = 0;
+  };
+  ResultSize SizeOfResult(const AuthQuery& query) const;
 
   void ExpireTokens(ClusterTime now);
   std::optional<ClusterTime> NextExpiry() const;
@@ -90,36 +106,57 @@ class Auth {
   bool HasAlarm(const Alarm& alarm) const { return alarms_.contains(alarm); }
   bool HasAlarm(Alarm::Type type) const;
 
+  // The memory of the users, roles and tokens.
+  std::uint64_t bytes() const { return bytes_; }
+  // These return the most that the command adds to bytes(). A command that only removes something has 0.
+  static std::uint64_t GrowthOf(const AuthChange& change);
+  static std::uint64_t GrowthOf(const LogIn& log_in);
+
   const SmallRows& rows() const { return rows_; }
   void TakeDelta(Delta& delta) { rows_.TakeDelta(delta); }
 
  private:
   template <class Value>
   using ByName = std::map<std::string, Value, std::less<>>;
-  struct Keys {
-    KeySet readable;
-    KeySet writable;
+  struct User {
+    UserRow row;
+    std::uint64_t last_revocation = 0;  // of one of its roles
+    std::uint64_t bytes = 0;            // its part of bytes_
+  };
+  // Its users share its sets of keys.
+  struct Role {
+    RoleRow row;
+    KeySet readable = {};
+    KeySet writable = {};
+    std::uint64_t last_revocation = 0;  // of one of its permissions
+    std::uint64_t bytes = 0;
   };
 
   std::optional<Reason> Enable();
   void Disable();
   std::optional<Reason> ChangeUser(const AuthChange& change);
   std::optional<Reason> ChangeRole(const AuthChange& change);
-  // Increments the auth revision, and invalidates the permission cache.
   void BumpRevision();
+  // Records that the change in progress takes a permission away. Returns the auth revision after it.
+  std::uint64_t RecordRevocation() { return last_revocation_ = state_.revision + 1; }
+  // These update all that is derived from the row. Save() also stores it.
+  void Derive(User& user);
+  void Derive(Role& role);
+  void Save(auto& user_or_role);
 
   void AddToken(TokenRow token);
   void RemoveToken(Index number);
   void RemoveTokensOf(std::string_view user);
 
   AuthRow state_;
-  ByName<UserRow> users_;
-  ByName<RoleRow> roles_;
+  ByName<User> users_;
+  ByName<Role> roles_;
   std::map<Index, TokenRow> tokens_;
   std::set<std::pair<ClusterTime, Index>> expiries_;  // one for each token
   std::map<Alarm, Index> alarms_;
   SmallRows rows_;
-  mutable ByName<Keys> permission_cache_;  // by user; filled on demand
+  std::uint64_t last_revocation_ = 0;
+  std::uint64_t bytes_ = 0;
 };
 
 }  // namespace lockstep::kv

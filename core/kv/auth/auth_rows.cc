@@ -69,32 +69,21 @@ bool ParseNumberedRow(const Row& row, std::vector<Numbered>& rows) {
   return ParseContent(CanonicalReader(row.content), added);
 }
 
-}  // namespace
-
-Row ToRow(const AuthRow& row) {
-  Row out{.id = RowIdOf(Table::kAuth, 1), .content = {}};
-  CanonicalWriter(&out.content)
-      .Number(format::AuthContent::kIsEnabledFieldNumber, row.is_enabled ? 1 : 0)
-      .Number(format::AuthContent::kRevisionFieldNumber, row.revision);
-  return out;
-}
-
-Row ToRow(const UserRow& row) {
+template <class Out>
+void WriteContent(const UserRow& row, Out* out) {
   using Fields = format::UserContent;
-  Row out{.id = RowIdOf(Table::kUsers, row.number.value), .content = {}};
-  CanonicalWriter writer(&out.content);
+  CanonicalWriterTo<Out> writer(out);
   writer.Bytes(Fields::kNameFieldNumber, row.name)
       .Bytes(Fields::kPasswordHashFieldNumber, row.password_hash)
       .Number(Fields::kNoPasswordFieldNumber, row.no_password ? 1 : 0)
       .Number(Fields::kPasswordRevisionFieldNumber, row.password_revision);
   for (const std::string& role : row.roles) writer.Present(Fields::kRolesFieldNumber, role);
-  return out;
 }
 
-Row ToRow(const RoleRow& row) {
+template <class Out>
+void WriteContent(const RoleRow& row, Out* out) {
   using Fields = format::RoleContent::Permission;
-  Row out{.id = RowIdOf(Table::kRoles, row.number.value), .content = {}};
-  CanonicalWriter writer(&out.content);
+  CanonicalWriterTo<Out> writer(out);
   writer.Bytes(format::RoleContent::kNameFieldNumber, row.name);
   std::string bytes;
   for (const Permission& permission : row.permissions) {
@@ -105,19 +94,47 @@ Row ToRow(const RoleRow& row) {
         .Number(Fields::kTypeFieldNumber, static_cast<std::uint64_t>(permission.type));
     writer.Present(format::RoleContent::kPermissionsFieldNumber, bytes);
   }
-  return out;
 }
 
-Row ToRow(const TokenRow& row) {
+template <class Out>
+void WriteContent(const TokenRow& row, Out* out) {
   using Fields = format::TokenContent;
-  Row out{.id = RowIdOf(Table::kTokens, row.number.value), .content = {}};
-  CanonicalWriter(&out.content)
+  CanonicalWriterTo<Out>(out)
       .Bytes(Fields::kUserFieldNumber, row.user)
       .Bytes(Fields::kDigestFieldNumber, row.digest)
       .Number(Fields::kTimeToLiveNsFieldNumber, static_cast<std::uint64_t>(row.time_to_live.ns))
       .Number(Fields::kRenewedFieldNumber, row.renewed.value);
+}
+
+std::size_t CountContent(const auto& row) {
+  ByteCount count;
+  WriteContent(row, &count);
+  return count.size();
+}
+
+// These rows stay in memory. A string that grows would take up to twice their size.
+Row ToExactRow(Table table, const auto& row) {
+  Row out{.id = RowIdOf(table, row.number.value), .content = {}};
+  out.content.reserve(CountContent(row));
+  WriteContent(row, &out.content);
   return out;
 }
+
+}  // namespace
+
+Row ToRow(const AuthRow& row) {
+  Row out{.id = RowIdOf(Table::kAuth, 1), .content = {}};
+  CanonicalWriter(&out.content)
+      .Number(format::AuthContent::kIsEnabledFieldNumber, row.is_enabled ? 1 : 0)
+      .Number(format::AuthContent::kRevisionFieldNumber, row.revision);
+  return out;
+}
+
+Row ToRow(const UserRow& row) { return ToExactRow(Table::kUsers, row); }
+Row ToRow(const RoleRow& row) { return ToExactRow(Table::kRoles, row); }
+Row ToRow(const TokenRow& row) { return ToExactRow(Table::kTokens, row); }
+std::size_t ContentBytes(const UserRow& row) { return CountContent(row); }
+std::size_t ContentBytes(const RoleRow& row) { return CountContent(row); }
 
 Row ToRow(const AlarmRow& row) {
   Row out{.id = RowIdOf(Table::kAlarms, row.number.value), .content = {}};

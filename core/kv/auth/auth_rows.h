@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -69,6 +70,9 @@ Row ToRow(const UserRow& row);
 Row ToRow(const RoleRow& row);
 Row ToRow(const TokenRow& row);
 Row ToRow(const AlarmRow& row);
+// These return the size of ToRow(row).content.
+std::size_t ContentBytes(const UserRow& row);
+std::size_t ContentBytes(const RoleRow& row);
 // Returns the encoded rows, sorted by ID.
 std::vector<Row> ToRows(const AuthRows& rows);
 

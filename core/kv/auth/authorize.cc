@@ -37,11 +37,11 @@ Denial Authorizer::Check(Permission::Type type, LeaseId lease) const {
   if (const Denial denial = RequireUser(); denial || sender_.is_root || !leases_.Holds(lease))
     return denial;
   const Leases::Keys& keys = leases_.KeysOf(lease);
-  // One permission usually covers all keys of the lease.
-  if (keys.empty() || !Check(type, *keys.begin(), std::string(*keys.rbegin()) + '\0'))
-    return std::nullopt;
-  for (const std::string_view key : keys) {
-    if (const Denial denial = Check(type, key, {})) return denial;
+  // One check covers all keys in the same interval of a role.
+  for (auto key = keys.begin(); key != keys.end();) {
+    if (const Denial denial = Check(type, *key, {})) return denial;
+    const std::optional<std::string>& end = auth_.FindPermitted(sender_.name, type, *key)->end;
+    key = end.has_value() ? keys.lower_bound(*end) : keys.end();
   }
   return std::nullopt;
 }

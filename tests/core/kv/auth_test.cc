@@ -52,7 +52,7 @@ std::vector<AuthChange> EnableAuthCommands() {
           {.action = Action::kEnable}};
 }
 
-TEST(KeySetTest, CoversARangeIfItHasEachOfItsKeys) {
+TEST(PermissionTest, ARangeIsPermittedIfSomeRoleHasEachOfItsKeys) {
   Random random(1);
   const auto letter = [&random] {
     return std::string(1, static_cast<char>('a' + random.Below(6)));
@@ -78,7 +78,16 @@ TEST(KeySetTest, CoversARangeIfItHasEachOfItsKeys) {
                                     has(granted[1], key) || has(granted[2], key));
       }
     }
-    ASSERT_EQ(KeySet(granted).Covers(requested.key, requested.end), is_covered) << round;
+    AuthRows rows{.users = {{.number = {1}, .name = "u", .roles = {"a", "b", "c"}}},
+                  .roles = {{{1}, "a"}, {{2}, "b"}, {{3}, "c"}}};
+    for (const KeyRange& range : granted) {
+      rows.roles[random.Below(3)].permissions.push_back({range.key, range.end});
+    }
+    std::string error;
+    const Auth auth = Auth::FromRows({.applied_index = {3}}, rows, &error).value();
+    ASSERT_EQ(auth.Permits("u", Permission::Type::kRead, requested.key, requested.end), is_covered)
+        << round;
+    ASSERT_FALSE(auth.Permits("u", Permission::Type::kWrite, requested.key, requested.end));
   }
 }
 
@@ -136,6 +145,46 @@ TEST_F(AuthTest, ALeaseNeedsThePermissionsOfAllItsKeys) {
   EXPECT_EQ(Try(As("alice"), RenewLease{lease}), kDenied);
   EXPECT_EQ(Try(As("alice"), RevokeLease{lease}), kDenied);
   EXPECT_EQ(Try(As("alice"), put("a/2")), kDenied);
+}
+
+TEST_F(AuthTest, ALeaseIsDeniedForAKeyBetweenPermittedOnes) {
+  const LeaseId lease{7};
+  ASSERT_EQ(Try(As(kRoot), GrantLease{lease, Seconds(60)}), kDone);
+  const auto may_list_after = [&](const char* key) {
+    Try(As(kRoot), Transact{.transaction = {{}, {Put{.key = key, .lease = lease}}, {}}});
+    return m_.machine.Authorize(As("alice")).Check(Read{.keys = {}, .lease = lease}) == kDone;
+  };
+  EXPECT_TRUE(may_list_after("a/1"));
+  EXPECT_TRUE(may_list_after("a/2"));
+  EXPECT_TRUE(may_list_after("r"));
+  EXPECT_FALSE(may_list_after("a0"));
+}
+
+TEST_F(AuthTest, TheMemoryOfEachChangeIsCountedAndPredicted) {
+  const Auth& auth = m_.machine.auth();
+  const std::uint64_t at_first = auth.bytes();
+  const auto expect_growth = [&](const Credentials& sender, const auto& command) {
+    const std::uint64_t before = auth.bytes();
+    ASSERT_EQ(Try(sender, command), kDone);
+    EXPECT_GT(auth.bytes(), before);
+    EXPECT_LE(auth.bytes(), before + Auth::GrowthOf(command));
+    EXPECT_EQ(Machine::FromImage(m_.machine.ToImage()).value().auth().bytes(), auth.bytes());
+  };
+  for (const AuthChange& change :
+       std::vector<AuthChange>{{Action::kAddUser, "carol"},
+                               {Action::kChangePassword, "carol", "", "hash"},
+                               {Action::kAddRole, "", "c"},
+                               {Action::kGrantRole, "carol", "c"},
+                               {Action::kGrantRole, "bob", "c"},
+                               {.action = Action::kGrantPermission,
+                               .role = "c",
+                               .permission = {"key", "", Permission::Type::kReadWrite}}}) {
+    expect_growth(As(kRoot), change);
+  }
+  expect_growth(Credentials::Member(), LogIn{"carol", "hash", "digest", Seconds(10)});
+  ASSERT_EQ(Try(As(kRoot), AuthChange{Action::kDeleteRole, "", "c"}), kDone);
+  ASSERT_EQ(Try(As(kRoot), AuthChange{Action::kDeleteUser, "carol"}), kDone);
+  EXPECT_EQ(auth.bytes(), at_first);
 }
 
 TEST_F(AuthTest, ASavedReplyIsForItsUserWhileThePermissionLasts) {

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 
+#include "core/kv/auth/auth.h"
 #include "core/kv/mvcc/store.h"
 #include "core/raft/membership.h"
 #include "sim/base/heap.h"
@@ -55,6 +56,53 @@ TEST(IndexMemoryTest, CountsWhatItAllocates) {
       store.Sweep(2048);
     }
     EXPECT_LE(heap.bytes(), kFixedBytes) << shape.name;
+  }
+}
+
+TEST(IndexMemoryTest, CountsWhatUsersRolesAndTokensAllocate) {
+  if (!Heap::IsMeasurable()) {
+    GTEST_SKIP() << "the allocator has no hooks";
+  }
+  using Action = kv::AuthChange::Action;
+  for (const std::size_t padding : {0U, 20U, 300U}) {
+    Heap heap;
+    const HeapScope scope(&heap);
+    kv::Auth auth;
+    Index index;
+    const auto change = [&](const kv::AuthChange& each) {
+      ASSERT_EQ(auth.Execute(each, index = index.Next()), std::nullopt);
+    };
+    const auto for_each_name = [&](const char* what, const auto& add) {
+      const std::uint64_t allocated = heap.bytes();
+      const std::uint64_t counted = auth.bytes();
+      for (int i = 0; i < 130; ++i) {  // a vector has just doubled
+        add(std::to_string(i) + std::string(padding, 'n'));
+      }
+      EXPECT_LE(heap.bytes() - allocated, auth.bytes() - counted) << what << padding;
+      EXPECT_GE(heap.bytes() - allocated, (auth.bytes() - counted) / 3) << what << padding;
+    };
+    change({Action::kAddUser, kv::kRoot});
+    change({Action::kGrantRole, kv::kRoot, kv::kRoot});
+    change({Action::kAddRole, "", "shared"});
+    change({Action::kEnable});
+    for_each_name("roles ", [&](const std::string& name) { change({Action::kAddRole, "", name}); });
+    for_each_name("grants ", [&](const std::string& name) {
+      change({Action::kGrantRole, kv::kRoot, name});
+    });
+    for_each_name("permissions ", [&](const std::string& name) {
+      change({.action = Action::kGrantPermission,
+              .role = "shared",
+              .permission = {name, "", kv::Permission::Type::kReadWrite}});
+    });
+    for_each_name("users ", [&](const std::string& name) {
+      change({Action::kAddUser, name, "", std::string(60, 'h')});
+      change({Action::kGrantRole, name, "shared"});
+    });
+    for_each_name("tokens ", [&](const std::string& name) {
+      auth.Execute(kv::LogIn{name, "", std::string(32, 'd'), Seconds(60)}, index = index.Next(),
+                   {});
+      EXPECT_TRUE(auth.Permits(name, kv::Permission::Type::kWrite, name, ""));
+    });
   }
 }
 
