@@ -13,7 +13,8 @@
 
 namespace lockstep {
 
-// Fills `result`, or returns an error. `lease_expiry` is the leader's for Read::lease. The arguments must outlive the task.
+// Fills `result`, or returns an error. It reserves all memory of the result in `work`, which may end the task instead.
+// `lease_expiry` is the leader's for Read::lease. The arguments must outlive the task.
 kv::Task<std::optional<Reason>> ExecuteRead(const Read& read, ClusterTime lease_expiry,
                                             const kv::Machine& machine,
                                             const RenewalTable& renewals, kv::Work& work,

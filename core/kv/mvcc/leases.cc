@@ -98,7 +98,8 @@ void Leases::SetTimes(Lease& lease, Duration time_to_live, ClusterTime renewed) 
 }
 
 void Leases::MarkChanged(Lease& lease) {
-  if (!std::exchange(lease.is_changed, true)) changed_.push_back(lease.row.lease);
+  if (!lease.is_changed) changed_.push_back(lease.row.lease);
+  lease.is_changed = true;
 }
 
 void Leases::Erase(LeaseId lease) {
@@ -113,11 +114,17 @@ void Leases::Erase(LeaseId lease) {
 }
 
 void Leases::Attach(LeaseId lease, std::string_view key) {
-  key_count_ += leases_.at(lease).keys.insert(key).second ? 1U : 0U;
+  Lease& holder = leases_.at(lease);
+  if (!holder.keys.insert(key).second) return;
+  ++key_count_;
+  holder.key_bytes += key.size();
 }
 
 void Leases::Detach(LeaseId lease, std::string_view key) {
-  key_count_ -= leases_.at(lease).keys.erase(key);
+  Lease& holder = leases_.at(lease);
+  if (holder.keys.erase(key) == 0) return;
+  --key_count_;
+  holder.key_bytes -= key.size();
 }
 
 const Leases::Keys& Leases::KeysOf(LeaseId lease) const { return leases_.at(lease).keys; }
@@ -145,6 +152,8 @@ Task<> Leases::Describe(LeaseId lease, bool with_keys, Work& work,
                  .time_to_live = described.row.time_to_live,
                  .ends = ExpiryOf(described.row).at});
   if (!with_keys) co_return {};
+  work.Hold(described.key_bytes);
+  co_await work.ReserveMemory(described.keys.size() * kElementMemoryBytes);
   to->back().keys.reserve(described.keys.size());
   for (const std::string_view key : described.keys) {
     co_await work.Pause();
@@ -155,6 +164,7 @@ Task<> Leases::Describe(LeaseId lease, bool with_keys, Work& work,
 }
 
 Task<> Leases::List(Work& work, std::vector<LeaseInfo>* to) const {
+  co_await work.ReserveMemory(leases_.size() * kElementMemoryBytes);
   to->reserve(leases_.size());
   for (const Expiry& expiry : expiries_) {
     co_await work.Pause();
@@ -183,7 +193,8 @@ void Leases::TakeDelta(Index last, Delta& delta) {
   for (const LeaseId lease : std::exchange(changed_, {})) {
     Lease* const found = Lookup(lease);
     // The ID may have been granted again since.
-    if (found == nullptr || !std::exchange(found->is_changed, false)) continue;
+    if (found == nullptr || !found->is_changed) continue;
+    found->is_changed = false;
     rows.push_back(found->row);
   }
   std::sort(rows.begin(), rows.end(), HasLowerNumber);

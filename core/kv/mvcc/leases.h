@@ -68,7 +68,8 @@ class Leases {
   // Returns the first expiry that is ordered after `expiry`.
   std::optional<Expiry> ExpiryAfter(const Expiry& expiry) const;
 
-  // Appends the lease to `to`, if it exists. REQUIRES, also for List(): no lease changes while the task is paused.
+  // Appends the lease to `to`, if it exists. This and List() reserve their result first.
+  // REQUIRES, also for List(): no lease changes while the task is paused.
   Task<> Describe(LeaseId lease, bool with_keys, Work& work, std::vector<LeaseInfo>* to) const;
   // Appends all leases to `to`, without their keys, sorted by expiry time.
   Task<> List(Work& work, std::vector<LeaseInfo>* to) const;
@@ -96,7 +97,9 @@ class Leases {
   struct Lease {
     LeaseRow row;
     Keys keys;
-    bool is_changed = false;  // since the last delta; implies an element in changed_
+    std::uint64_t key_bytes : 56 =
+        0;                        // shares a word, because a larger lease would take a quarter more
+    bool is_changed : 1 = false;  // since the last delta; implies an element in changed_
 
     std::string_view key() const { return BytesOf(row.lease); }
   };

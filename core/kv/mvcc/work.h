@@ -27,7 +27,9 @@ inline constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::
 
 // The memory of a KeyValue beyond its bytes.
 inline constexpr std::uint64_t kKeyValueMemoryBytes = 200;
-// What a session counts for it. This is part of the command format.
+// The same for any other element of a result, such as a lease or a name, with its share of the vector that holds it.
+inline constexpr std::uint64_t kElementMemoryBytes = 64;
+// What a session counts for a KeyValue. This is part of the command format.
 inline constexpr std::uint64_t kResultKeyValueBytes = 96;
 
 // An amount of work. A unit is about the time that it takes to visit one key.
@@ -100,7 +102,11 @@ class Work {
   // `key_values` is the number of KeyValue objects that the bytes will be in.
   Suspension Reserve(std::uint64_t bytes, std::uint64_t key_values = 0) {
     Hold(bytes);
-    key_values_ += key_values;
+    return ReserveMemory(key_values * kKeyValueMemoryBytes);
+  }
+  // Reserves memory that holds no keys or values. It does not count against the size of a response.
+  Suspension ReserveMemory(std::uint64_t bytes) {
+    other_bytes_ += bytes;
     return {this, memory_bytes() >= limits_.large_bytes ? State::kReserving : State::kRunning};
   }
 
@@ -119,8 +125,8 @@ class Work {
 
   State state() const { return state_; }
   std::uint64_t bytes() const { return bytes_; }
-  // bytes(), plus the overhead of each KeyValue: the object, its two allocations and its entry in missing_.
-  std::uint64_t memory_bytes() const { return bytes_ + key_values_ * kKeyValueMemoryBytes; }
+  // All that the task has reserved. A KeyValue takes its object, its two allocations and its entry in missing_.
+  std::uint64_t memory_bytes() const { return bytes_ + other_bytes_; }
   // Returns the work done since the last call.
   Effort TakeEffort() { return std::exchange(effort_, {}); }
   // Runs the task until TakeEffort() would return `slice` units. REQUIRES: it has paused; !is_loading().
@@ -146,7 +152,7 @@ class Work {
   std::uint64_t slice_ = kUnlimited;
   Effort effort_;
   std::uint64_t bytes_ = 0;
-  std::uint64_t key_values_ = 0;
+  std::uint64_t other_bytes_ = 0;
   std::uint64_t result_bytes_left_ = kUnlimited;
   bool is_result_complete_ = true;
   State state_ = State::kRunning;

@@ -14,6 +14,7 @@
 #include "server/node/auth/authenticator.h"
 #include "server/node/auth/simple_token.h"
 #include "server/node/etcd/errors.h"
+#include "server/node/etcd/fields.h"
 #include "server/node/etcd/services.h"
 #include "server/node/etcd_files/records.h"
 #include "storage/status.h"
@@ -207,26 +208,33 @@ absl::Status SubmitChange(CallPtr& call, kv::AuthChange change) {
   return Submit(call, std::move(change), RespondWith<Response>());
 }
 
-void EncodeAuthInfo(const kv::AuthInfo& info, pb::AuthStatusResponse* response) {
+void EncodeAuthInfo(kv::AuthInfo& info, std::size_t, pb::AuthStatusResponse* response) {
   response->set_enabled(info.is_enabled);
   response->set_authrevision(info.revision);
 }
-void EncodeAuthInfo(const kv::AuthInfo& info, pb::AuthUserListResponse* response) {
-  response->mutable_users()->Add(info.names.begin(), info.names.end());
+auto EncodeAuthInfo(kv::AuthInfo& info, std::size_t piece_bytes, pb::AuthUserListResponse*) {
+  return RepeatedStrings(pb::AuthUserListResponse::kUsersFieldNumber, std::move(info.names),
+                         piece_bytes);
 }
-void EncodeAuthInfo(const kv::AuthInfo& info, pb::AuthRoleGetResponse* response) {
-  for (const kv::Permission& permission : info.permissions) {
-    etcd_files::Encode(permission, response->add_perm());
-  }
+auto EncodeAuthInfo(kv::AuthInfo& info, std::size_t piece_bytes, pb::AuthRoleGetResponse*) {
+  const auto serialize = [](const kv::Permission& permission) {
+    authpb::Permission message;
+    etcd_files::Encode(permission, &message);
+    return message.SerializeAsString();
+  };
+  return RepeatedMessages(pb::AuthRoleGetResponse::kPermFieldNumber, std::move(info.permissions),
+                          serialize, piece_bytes);
 }
-void EncodeAuthInfo(const kv::AuthInfo& info, auto* response) {
-  response->mutable_roles()->Add(info.names.begin(), info.names.end());
+template <class Response>
+auto EncodeAuthInfo(kv::AuthInfo& info, std::size_t piece_bytes, Response*) {
+  return RepeatedStrings(Response::kRolesFieldNumber, std::move(info.names), piece_bytes);
 }
 
 template <class Response>
 absl::Status SubmitQuery(CallPtr& call, kv::AuthQuery query) {
   const auto encode = [](UnaryCall& done, Response* response) {
-    EncodeAuthInfo(std::get<ReadResult>(*done.reply).auth, response);
+    return EncodeAuthInfo(std::get<ReadResult>(*done.reply).auth,
+                          done.node.thresholds.encoded_piece_bytes, response);
   };
   return Submit(call, Read{.keys = {}, .auth = std::move(query)}, RespondWith<Response>(encode));
 }

@@ -97,4 +97,10 @@ void FieldsTail::AppendPiece(std::string* message) {
   bytes_ -= message->size() - begin;
 }
 
+std::unique_ptr<rpc::MessageTail> RepeatedStrings(int field, std::vector<std::string> strings,
+                                                  std::size_t piece_bytes) {
+  return RepeatedMessages(
+      field, std::move(strings), [](std::string_view each) { return each; }, piece_bytes);
+}
+
 }  // namespace lockstep::server::etcd

@@ -11,6 +11,7 @@
 #include <variant>
 
 #include "server/node/etcd/errors.h"
+#include "server/node/etcd/fields.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -57,20 +58,22 @@ absl::Status ServeRevoke(CallPtr& call, const pb::LeaseRevokeRequest& request) {
 }
 
 absl::Status ServeTimeToLive(CallPtr& call, const pb::LeaseTimeToLiveRequest& request) {
-  const auto encode = [id = request.id()](UnaryCall& done, pb::LeaseTimeToLiveResponse* response) {
-    const auto& read = std::get<ReadResult>(*done.reply);
+  const auto encode = [id = request.id()](UnaryCall& done, pb::LeaseTimeToLiveResponse* response)
+      -> std::unique_ptr<rpc::MessageTail> {
+    auto& read = std::get<ReadResult>(*done.reply);
     response->set_id(id);
     if (read.leases.empty()) {
       response->set_ttl(-1);
-      return;
+      return nullptr;
     }
-    const kv::LeaseInfo& lease = read.leases.front();
+    kv::LeaseInfo& lease = read.leases.front();
     // A follower's estimate of cluster time trails the leader's clock.
     const std::uint64_t left = std::min(lease.ends.value - std::min(lease.ends, read.now).value,
                                         static_cast<std::uint64_t>(lease.time_to_live.ns));
     response->set_ttl(static_cast<std::int64_t>(left / static_cast<std::uint64_t>(kSecond)));
     response->set_grantedttl(SecondsOf(lease.time_to_live));
-    response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());
+    return RepeatedStrings(pb::LeaseTimeToLiveResponse::kKeysFieldNumber, std::move(lease.keys),
+                           done.node.thresholds.encoded_piece_bytes);
   };
   return Submit(call,
                 Read{.keys = {}, .lease = LeaseIdOf(request.id()), .without_keys = !request.keys()},
@@ -78,10 +81,15 @@ absl::Status ServeTimeToLive(CallPtr& call, const pb::LeaseTimeToLiveRequest& re
 }
 
 absl::Status ServeLeases(CallPtr& call, const pb::LeaseLeasesRequest&) {
-  const auto encode = [](UnaryCall& done, pb::LeaseLeasesResponse* response) {
-    for (const kv::LeaseInfo& lease : std::get<ReadResult>(*done.reply).leases) {
-      response->add_leases()->set_id(ToInt(lease.lease));
-    }
+  const auto encode = [](UnaryCall& done, pb::LeaseLeasesResponse*) {
+    const auto serialize = [](const kv::LeaseInfo& lease) {
+      pb::LeaseStatus status;
+      status.set_id(ToInt(lease.lease));
+      return status.SerializeAsString();
+    };
+    return RepeatedMessages(pb::LeaseLeasesResponse::kLeasesFieldNumber,
+                            std::move(std::get<ReadResult>(*done.reply).leases), serialize,
+                            done.node.thresholds.encoded_piece_bytes);
   };
   return Submit(call, Read{.keys = {}, .leases = true},
                 RespondWith<pb::LeaseLeasesResponse>(encode));

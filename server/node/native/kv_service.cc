@@ -113,6 +113,7 @@ absl::Status ServeKv(CallPtr& call) {
     if (!done.FailIfError()) {
       Response response;
       const absl::Status encoded = EncodeKvReply<Response, Result>(done, &response);
+      done.reply.reset();  // two copies are reserved, and the serialized one is next
       encoded.ok() ? done.Succeed(response) : done.Fail(encoded);
     }
   };
