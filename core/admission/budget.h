@@ -93,6 +93,10 @@ struct Budget {
   // Of the events' account.
   static constexpr std::uint64_t UnreadEvents(std::uint64_t bytes) { return bytes / 2; }
 
+  // ---- The part of `program` for the heap that no account counts, such as SQLite's. More is a shortfall.
+
+  std::uint64_t uncounted_heap = std::max(limit / 32 * 3, 24 * kMiB);
+
   // ---- The allocator returns free pages at once from the first resident size on, until it is below the second.
 
   std::uint64_t purge_above = limit / 8 * 6;

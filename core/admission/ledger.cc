@@ -21,7 +21,7 @@ MemoryLedger::MemoryLedger(std::uint64_t bytes_max, std::uint64_t message_bytes)
 }
 
 std::uint64_t MemoryLedger::Committed() const {
-  std::uint64_t bytes = budget_.program;
+  std::uint64_t bytes = budget_.program + shortfall_;
   for (std::size_t i = 0; i < kAccounts; ++i) {
     bytes += std::max(meters_[i].charged_bytes(), minimums_[i]);
   }
@@ -32,12 +32,16 @@ std::uint64_t MemoryLedger::Excess() const {
   return has_limit() ? Remainder(Committed(), bytes_max_) : 0;
 }
 
-bool MemoryLedger::IsOverdrawn() const {
-  std::uint64_t bytes = budget_.program;
+std::uint64_t MemoryLedger::Used() const {
+  std::uint64_t bytes = 0;
   for (const MemoryMeter& meter : meters_) {
     bytes += meter.charged_bytes();
   }
-  return has_limit() && bytes > bytes_max_;
+  return bytes;
+}
+
+bool MemoryLedger::IsOverdrawn() const {
+  return has_limit() && budget_.program + shortfall_ + Used() > bytes_max_;
 }
 
 std::uint64_t MemoryLedger::LentToResponses() const {
@@ -61,7 +65,7 @@ std::uint64_t MemoryLedger::Attainable(MemoryAccount account) const {
   if (!has_limit()) {
     return Budget::kNoLimit;
   }
-  std::uint64_t lasting = budget_.program;
+  std::uint64_t lasting = budget_.program + lasting_shortfall_;
   for (std::size_t i = 0; i < kAccounts; ++i) {
     const auto each = static_cast<MemoryAccount>(i);
     lasting +=

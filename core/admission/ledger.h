@@ -30,6 +30,8 @@ enum class MemoryAccount : std::uint8_t {
 // Thread-safe, but only one thread may call Claim().
 class MemoryLedger {
  public:
+  static constexpr std::size_t kAccounts = 8;
+
   // A ledger without a limit only counts.
   MemoryLedger() = default;
   // `bytes_max` includes the program itself; 0 means no limit. Each account may always hold `message_bytes`.
@@ -63,13 +65,20 @@ class MemoryLedger {
   bool is_short() const { return has_claim() || Excess() > 0; }
   // Whether the accounts hold more than the limit. Ports then end the calls of slow clients too, and the data waits.
   bool IsOverdrawn() const;
+  // What all accounts hold.
+  std::uint64_t Used() const;
+  // Records how much more the real heap has than the accounts explain (shortfall.h). No account may borrow that, and
+  // Attainable() omits the part that is `lasting`. Nobody calls this in the simulator.
+  void SetShortfall(std::uint64_t bytes, std::uint64_t lasting) {
+    shortfall_ = bytes;
+    lasting_shortfall_ = lasting;
+  }
+  std::uint64_t shortfall() const { return shortfall_; }
   // Returns the bytes that responses and events hold beyond what they are guaranteed.
   std::uint64_t LentToResponses() const;
 
  private:
-  static constexpr std::size_t kAccounts = 8;
-
-  // The program, and what each account uses or is guaranteed.
+  // The program, the shortfall, and what each account uses or is guaranteed.
   std::uint64_t Committed() const;
 
   std::uint64_t bytes_max_ = 0;
@@ -78,6 +87,8 @@ class MemoryLedger {
   std::array<std::uint64_t, kAccounts> minimums_ = {};
   std::array<MemoryMeter, kAccounts> meters_;
   std::atomic<std::uint64_t> claimed_ = 0;
+  std::atomic<std::uint64_t> shortfall_ = 0;
+  std::atomic<std::uint64_t> lasting_shortfall_ = 0;
 };
 
 }  // namespace lockstep

@@ -7,7 +7,7 @@ core_test_src = files(
   'replica/digest_watch_test.cc', 'replica/forwarding_test.cc', 'replica/keep_alive_test.cc', 'replica/lease_test.cc',
   'replica/index_limit_test.cc', 'replica/memory_limit_test.cc', 'replica/reservations_test.cc', 'replica/replica_disks_test.cc', 'replica/replica_restart_test.cc',
   'replica/replica_test.cc', 'replica/requests_test.cc', 'replica/retention_test.cc', 'raft/spilled_log_test.cc',
-  'replica/slices_test.cc', 'replica/watch_permissions_test.cc',
+  'replica/shortfall_test.cc', 'replica/slices_test.cc', 'replica/watch_permissions_test.cc',
   'replica/slow_checkpoint_test.cc', 'replica/value_loads_test.cc', 'replica/waiting_for_leader_test.cc',
   'replica/lag_tracker_test.cc', 'replica/maintenance_schedule_test.cc', 'replica/watches_test.cc')
 core_test = executable('core_test', core_test_src,

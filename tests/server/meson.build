@@ -57,4 +57,11 @@ if with_grpc
     test(name, server_test, args : sources, protocol : 'gtest', timeout : name == 'bench' ? 480 : 1200,
       depends : [lockstepd, lockstepctl])
   endforeach
+
+  # A program of its own, because it needs the allocator of lockstepd.
+  if get_option('b_sanitize') == 'none'
+    test('heap comparison', executable('heap_comparison_test', 'shell/heap_comparison_test.cc',
+      include_directories : root_inc, dependencies : [server_dep, allocator_dep, gtest_main_dep]),
+      protocol : 'gtest', timeout : 480)
+  endif
 endif

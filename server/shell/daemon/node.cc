@@ -19,6 +19,7 @@
 #include "server/shell/observe/monitor.h"
 #include "server/shell/observe/observer.h"
 #include "server/shell/observe/status_page.h"
+#include "server/shell/os/memory.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/rpc/certificates.h"
 #include "storage/status.h"
@@ -66,6 +67,9 @@ class Node::Impl {
       return *failure;
     }
     runtime_ = std::get<std::unique_ptr<ReplicaRuntime>>(std::move(started));
+    if (settings_.core.state_machine == nullptr) {  // its instance is outside the limit
+      heap_comparison_.emplace(&runtime_->context().dispatcher->memory());
+    }
     runtime_->driver().SetListed(false);  // until the AddressKeeper has checked the member list
     if (Failure failure = StartEndpoints()) {
       return failure;
@@ -119,6 +123,7 @@ class Node::Impl {
       return false;
     }
     status_page_->Stop();
+    heap_comparison_.reset();
     port_watch_.reset();
     certificate_task_.reset();
     services_->StopTasks();
@@ -266,6 +271,7 @@ class Node::Impl {
   std::unique_ptr<Monitor> monitor_;
   std::optional<PeriodicTask> certificate_task_;
   std::unique_ptr<PortWatch> port_watch_;
+  std::optional<HeapComparison> heap_comparison_;
 };
 
 std::variant<std::unique_ptr<Node>, StartFailure> Node::Start(const Settings& settings,

@@ -465,6 +465,9 @@ void AddMemory(const MemoryLedger& ledger, Scrape& scrape) {
       {"lists", kLargeResponses}};
   scrape.Gauge("lockstep_memory_limit_bytes", "The memory limit, memory-bytes-max.",
                ledger.bytes_max());
+  scrape.Gauge("lockstep_memory_shortfall_bytes",
+               "Heap memory beyond what is reserved. The member admits that much less.",
+               ledger.shortfall());
   for (const auto& [name, account] : kAccounts) {
     scrape.Gauge("lockstep_memory_reserved_bytes", "Memory reserved within the limit, by its use.",
                  ledger.used(account), {{"account", name}});

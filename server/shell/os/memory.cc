@@ -8,11 +8,14 @@
 #include <cstddef>
 #include <ctime>
 #include <fstream>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
 
 #include "core/admission/budget.h"
+#include "core/admission/shortfall.h"
+#include "net/shell/mutex.h"
 #include "server/shell/os/cgroup.h"
 #include "server/shell/os/system_host.h"
 
@@ -50,6 +53,48 @@ std::uint64_t ResidentBytes() {
   return resident_pages * static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
+// Free pages and fragmentation do not count: they would outlast their cause. Nor does more than is resident, because
+// a buffer may be reserved and never touched.
+std::uint64_t HeapBytes(std::uint64_t resident_bytes) {
+  std::uint64_t epoch = 1;
+  mallctl("epoch", nullptr, nullptr, &epoch, sizeof(epoch));  // refreshes the statistics
+  return std::min<std::uint64_t>(AllocatorSetting<std::size_t>("stats.allocated"), resident_bytes);
+}
+
+// Connects a HeapComparison with the purger's thread. Thread-safe.
+class ComparedLedger {
+ public:
+  // It is never destroyed, because that thread outlives main().
+  static ComparedLedger& Instance() {
+    static auto* const instance = new ComparedLedger();
+    return *instance;
+  }
+
+  void Attach(MemoryLedger* ledger) {
+    const net::MutexLock lock(mutex_);
+    ledger_ = ledger;
+    tracker_.emplace(ledger);
+  }
+  void Detach(const MemoryLedger* ledger) {
+    const net::MutexLock lock(mutex_);
+    if (ledger_ == ledger) {
+      tracker_.reset();
+    }
+  }
+  // Returns whether the heap exceeds the estimates.
+  bool Measure(std::uint64_t resident_bytes) {
+    const std::chrono::nanoseconds now = std::chrono::steady_clock::now().time_since_epoch();
+    const net::MutexLock lock(mutex_);
+    return tracker_ && tracker_->Measure([resident_bytes] { return HeapBytes(resident_bytes); },
+                                         Instant{now.count()});
+  }
+
+ private:
+  net::Mutex mutex_;
+  const MemoryLedger* ledger_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  std::optional<ShortfallTracker> tracker_ ABSL_GUARDED_BY(mutex_);
+};
+
 // Memory grows only while the process runs, so an idle one need not measure it.
 void SleepForCpuTime(std::chrono::milliseconds time) {
   const timespec duration{.tv_sec = time.count() / 1000,
@@ -65,10 +110,18 @@ void SleepForCpuTime(std::chrono::milliseconds time) {
   // The time to fill the rest at 1 MiB per millisecond.
   const std::chrono::milliseconds pause(
       std::clamp<std::uint64_t>((budget.limit - budget.purge_above) >> 20, 20, 1000));
+  constexpr std::chrono::milliseconds kPauseDuringShortfall(50);
   bool is_near = false;
+  bool is_short = false;
   while (true) {
-    SleepForCpuTime(pause);
-    if (ResidentBytes() > (is_near ? budget.purge_until : budget.purge_above)) {
+    if (is_short) {
+      std::this_thread::sleep_for(kPauseDuringShortfall);  // freeing memory may take no CPU time
+    } else {
+      SleepForCpuTime(pause);
+    }
+    const std::uint64_t resident_bytes = ResidentBytes();
+    is_short = ComparedLedger::Instance().Measure(resident_bytes);
+    if (resident_bytes > (is_near ? budget.purge_until : budget.purge_above)) {
       is_near = true;
       SetDecay(0);
     } else if (std::exchange(is_near, false)) {
@@ -108,5 +161,11 @@ void StartMemoryPurger(std::uint64_t ceiling_bytes) {
     std::thread(PurgeNearCeiling, ceiling_bytes).detach();
   }
 }
+
+HeapComparison::HeapComparison(MemoryLedger* ledger) : ledger_(ledger) {
+  ComparedLedger::Instance().Attach(ledger);
+}
+
+HeapComparison::~HeapComparison() { ComparedLedger::Instance().Detach(ledger_); }
 
 }  // namespace lockstep::server

@@ -1,10 +1,13 @@
-// Determines the process's memory limit, and returns freed memory to the system early near that limit.
+// Determines the process's memory limit, compares the real heap with the ledger, and returns freed memory to the system
+// early near the limit.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_MEMORY_H_
 #define LOCKSTEP_SERVER_SHELL_OS_MEMORY_H_
 
 #include <cstdint>
 #include <filesystem>
+
+#include "core/admission/ledger.h"
 
 namespace lockstep::server {
 
@@ -21,6 +24,19 @@ std::uint64_t DefaultMemoryCeiling(const std::filesystem::path& root = "/");
 // frees, so that the limit no longer depends on when that thread runs. It lasts until the process exits.
 // Does nothing if the program uses another allocator.
 void StartMemoryPurger(std::uint64_t ceiling_bytes);
+
+// While this exists, the same thread sets the shortfall of `ledger` from jemalloc's statistics. A process has one heap,
+// so only the newest of these has an effect.
+class HeapComparison {
+ public:
+  explicit HeapComparison(MemoryLedger* ledger);
+  ~HeapComparison();
+  HeapComparison(const HeapComparison&) = delete;
+  HeapComparison& operator=(const HeapComparison&) = delete;
+
+ private:
+  MemoryLedger* const ledger_;
+};
 
 }  // namespace lockstep::server
 
