@@ -125,7 +125,7 @@ if with_grpc
   install_headers('net/client.h', 'net/client/election.h', 'net/client/lease_keeper.h', 'net/client/lock.h',
     'net/client/watcher.h', 'net/environment.h', 'net/transport.h',
     'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
-    'core/disk_space.h', 'core/random.h', 'core/reason.h', 'core/released_names.h', 'core/replica.h', 'core/request.h', 'core/request_limits.h',
+    'core/disk_space.h', 'core/random.h', 'core/reason.h', 'core/replica.h', 'core/request.h', 'core/request_limits.h',
     'core/sizes.h', 'core/state_machine.h', 'core/stored_state.h', 'core/types.h', 'core/watch.h',
     'core/kv/auth_types.h', 'core/kv/standby_types.h', 'core/kv/bounds.h', 'core/kv/operation_counts.h',
     'core/kv/codec.h', 'core/kv/rows.h', 'core/kv/types.h', 'core/raft/config.h', 'core/raft/event.h',

@@ -12,7 +12,6 @@
 
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
-#include "core/released_names.h"  // aliases for the former names of these types
 #include "core/types.h"
 
 namespace lockstep {

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "core/kv/types.h"
-#include "core/released_names.h"  // aliases for the former names of these types
 #include "core/types.h"
 
 namespace lockstep {

@@ -63,7 +63,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::JoinClusterRequest
                                .promote = !request.stay_learner(),
                                .replaces = {request.replaces()},
                                .keeps_standing = request.keeps_standing(),
-                               .rules_known = std::max(request.rules_known(), 1U),
+                               .rules_known = request.rules_known(),
                                .origin = {request.origin()}};
   return change;
 }

@@ -186,12 +186,8 @@ std::optional<Reason> DecodeReason(std::uint32_t reason, std::uint32_t kind) {
 }
 
 std::optional<Error> ParseEtcdError(std::string_view text) {
-  // Two of Lockstep's own texts must be matched too: this one, of release 0.2, and "the answer is too large" in the
-  // table. Released servers send nothing else that distinguishes them from other RESOURCE_EXHAUSTED errors, and
-  // RangePages() needs the cause to shrink its pages.
-  if (text.starts_with("the answer would have")) {
-    return NativeError(Reason::kResponseTooLarge, text);
-  }
+  // One of Lockstep's own texts must be matched too: "the answer is too large". Released servers send nothing else that
+  // distinguishes it from other RESOURCE_EXHAUSTED errors, and RangePages() needs the cause to shrink its pages.
   for (const ReasonRow& row : ReasonTable()) {
     if (!row.etcd_text.empty() && text.starts_with(row.etcd_text)) {
       // "server stopped" has several reasons, so the text of one would mislead.

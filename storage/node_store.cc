@@ -1,5 +1,6 @@
 #include "storage/node_store.h"
 
+#include <algorithm>
 #include <limits>
 #include <optional>
 
@@ -130,23 +131,28 @@ absl::StatusOr<NodeFiles> LockNodeFiles(const std::string& folder, const std::st
   return NodeFiles{std::move(log), std::move(state), std::move(stored)};
 }
 
-absl::Status LowerNodeFiles(NodeFiles files, Release release) {
-  for (const raft::Entry& entry : files.stored.log.entries) {
-    if (release != Release::k01 || entry.kind != raft::EntryKind::kMembership) {
-      continue;
-    }
-    const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
-    if (!membership.has_value() || !membership->IsPlain()) {
-      return absl::FailedPreconditionError(absl::StrFormat(
-          "log.db: release 0.1 cannot read the entry at index %d", entry.index.value));
+absl::Status CheckMayLower(const StoredState& stored) {
+  std::uint32_t version = stored.image.membership.membership.rules;
+  for (const raft::Entry& entry : stored.log.entries) {
+    if (entry.kind == raft::EntryKind::kMembership) {
+      const std::optional<raft::Membership> membership =
+          raft::DecodeMembership(entry.payload.view());
+      version = std::max(version, membership ? membership->rules : raft::kRulesKnown);
     }
   }
+  if (version > raft::kOldestServedVersion) {
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "the cluster is at version %d, which the previous release cannot read", version));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status LowerNodeFiles(NodeFiles files) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckMayLower(files.stored));
   // As NodeStore::Open() does it: each before the other is changed.
   LOCKSTEP_RETURN_IF_ERROR(files.state.MakeDurable());
   LOCKSTEP_RETURN_IF_ERROR(files.log.MakeDurable());
-  // The one that may be refused goes first.
-  LOCKSTEP_RETURN_IF_ERROR(files.state.Lower(release));
-  return release == Release::k01 ? files.log.Lower() : absl::OkStatus();
+  return files.state.Lower();
 }
 
 absl::StatusOr<NodeStore> NodeStore::Open(const std::string& folder, const std::string& vfs,

@@ -53,10 +53,11 @@ absl::StatusOr<NodeFiles> LockNodeFiles(const std::string& folder, const std::st
                                         std::uint64_t page_bytes = kPageBytesDefault,
                                         Data data = Data::kRows);
 
-// Converts the files for a rollback to an earlier release: each all or nothing, and durable when it returns.
-// FailedPrecondition if they hold what the first release is asked to read and cannot. They need as much room again
-// as the data.
-absl::Status LowerNodeFiles(NodeFiles files, Release release = Release::k01);
+// Converts the files for a rollback to the previous release: all or nothing, and durable when it returns.
+// FailedPrecondition if the state or the log has a higher cluster version than that release.
+absl::Status LowerNodeFiles(NodeFiles files);
+// Returns that error without changing anything.
+absl::Status CheckMayLower(const StoredState& stored);
 
 class NodeStore {
  public:

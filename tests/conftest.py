@@ -21,7 +21,7 @@ def pytest_addoption(parser):
     group = parser.getgroup('lockstep')
     group.addoption('--build-dir', type=directory, default=ROOT / 'build', help="Meson's build directory")
     group.addoption('--programs', type=directory, help='directory of lockstepd and lockstepctl (BUILD_DIR/server)')
-    group.addoption('--old-programs', type=directory, help='directory of the programs of an earlier release')
+    group.addoption('--old-programs', type=directory, help='directory of the programs of the previous release')
     group.addoption('--tap', action='store_true', help='print TAP on stdout, and the usual report on stderr')
 
 

@@ -18,7 +18,7 @@ namespace lockstep::kv {
 // a client that opens sessions in a loop is stopped before it costs more.
 inline constexpr std::size_t kSessionsMax = 10'000;
 
-// From cluster version 2 on, a full session table evicts a batch of sessions: first those that have never written, then
+// A full session table evicts a batch of sessions: first those that have never written, then
 // the least recently used. A session that was used within its grace period stays, because its client may be about to
 // send a first write or a retry.
 inline constexpr std::size_t kSessionsEndedAtOnce = kSessionsMax / 100;
@@ -30,11 +30,11 @@ inline constexpr Duration kIdleSessionSpared = Seconds(10);
 // with more concurrency should use two sessions.
 inline constexpr std::size_t kUnacknowledgedRepliesMax = 1024;
 
-// The size limit for one session's replies, which carry values. One reply may exceed it; from cluster version 2 on, so
+// The size limit for one session's replies, which carry values. One reply may exceed it; so
 // may the oldest reply that the client waits for.
 inline constexpr std::uint64_t kUnacknowledgedReplyBytesMax = 4 << 20;
 
-// From cluster version 2 on, kKeptRepliesBytesMax limits the values in the replies of all sessions. Beyond it, the
+// kKeptRepliesBytesMax limits the values in the replies of all sessions. Beyond it, the
 // least recently used sessions drop their replies, and record only which commands were executed. A reply above
 // kKeptReplyBytesMax is never kept; the reply to a single operation always fits (kCommandBytesMax).
 inline constexpr std::uint64_t kKeptReplyBytesMax = 17 << 20;

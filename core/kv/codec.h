@@ -16,8 +16,7 @@
 
 namespace lockstep::kv {
 
-// The newest formats, which this code writes where all members can read them. Of commands it reads
-// all up to this one, of snapshots this one and the one before.
+// The newest formats. Commands of all versions up to this one can be read.
 inline constexpr std::uint32_t kCommandVersion = 8;
 inline constexpr std::uint32_t kSnapshotVersion = 3;
 
@@ -32,14 +31,14 @@ inline constexpr int kCommandNestingMax = 128;                // transactions ar
 // rules of the same number (raft::Membership); to others they are undecodable.
 std::uint32_t VersionOf(const Command& command);
 
-// Equal commands give equal bytes. With credentials they are of version raft::kRulesWithAuth at least.
+// Equal commands give equal bytes.
 Bytes EncodeCommand(const Command& command, const Credentials& credentials = {});
 // Nullopt for anything that EncodeCommand() of this version cannot have made, and for what is
 // beyond the bounds above.
 std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials = nullptr);
 
 // The rows of a state, or some of them, in one piece with a checksum over everything. Equal rows
-// give equal bytes. The members of `image` decide the version: all of them can read it.
+// give equal bytes.
 std::string EncodeImage(const Image& image);
 // Nullopt for anything that EncodeImage() cannot have made. Whether the rows can be read and fit
 // together is Machine::FromImage()'s to check.

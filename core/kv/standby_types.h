@@ -25,7 +25,7 @@ struct StandbyState {
   friend bool operator==(const StandbyState&, const StandbyState&) = default;
 };
 
-// Only a leader proposes this command, from cluster version 7 on. core/kv/standby/codec.h encodes `data`.
+// Only a leader proposes this command. core/kv/standby/codec.h encodes `data`.
 struct StandbyCommand {
   enum class Action : std::uint8_t {
     kBarrier = 1,  // changes nothing

@@ -233,7 +233,7 @@ struct RenewLease {
   friend bool operator==(const RenewLease&, const RenewLease&) = default;
 };
 
-// Only a leader proposes the next two, from cluster version 7 on. Both ignore leases that do not exist.
+// Only a leader proposes the next two. Both ignore leases that do not exist.
 
 // Records keep-alives that were confirmed in memory. A time counts as no later than the entry's, and never shortens a
 // lease.
@@ -312,8 +312,7 @@ struct LeaseRow {
   friend bool operator==(const LeaseRow&, const LeaseRow&) = default;
 };
 
-// Of a state with a history; the states of members that know rules below raft::kRulesWithHistory have
-// none.
+// Only a state with a history has this row (Rules::keeps_history).
 struct HistoryRow {
   Revision compacted;  // what Compact() said last; 0 if nothing was forgotten yet
   // Versions before this one are looked through: what may be forgotten is. 0: all of them are.

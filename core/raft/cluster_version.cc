@@ -19,7 +19,7 @@ bool IsBootstrapping(const Node& node) {
 }
 
 // Returns the highest version that all members support. With `skip_absent`, members that have never taken part in the
-// cluster do not count.
+// cluster do not count. Nobody is asked about kOldestServedVersion: a member that lacks it is refused.
 std::uint32_t CommonVersion(const Node& node, bool skip_absent) {
   const Membership& latest = node.membership().membership;
   std::uint32_t common = kRulesKnown;
@@ -30,14 +30,14 @@ std::uint32_t CommonVersion(const Node& node, bool skip_absent) {
       common = std::min(common, known.value_or(0));
     }
   }
-  return std::max(common, latest.rules);
+  return std::max({common, latest.rules, kOldestServedVersion});
 }
 
 }  // namespace
 
 std::optional<Membership> WithOriginAndVersion(const Membership& committed, Incarnation incarnation,
                                                std::uint32_t rules) {
-  if (incarnation == Incarnation() || rules < kRulesWithOrigin) {
+  if (incarnation == Incarnation()) {
     return std::nullopt;
   }
   if (committed.origin != Origin() && committed.rules >= std::min(rules, kRulesKnown)) {
@@ -65,15 +65,21 @@ bool HoldsNoCommand(const Log& log) {
 }
 
 bool AwaitsClusterVersion(const Node& node) {
-  return IsBootstrapping(node) &&
-         node.membership().membership.rules <
-             (node.role() == Role::kLeader ? CommonVersion(node, true) : kRulesKnown);
+  const Membership& latest = node.membership().membership;
+  if (IsBootstrapping(node)) {
+    return latest.rules < (node.role() == Role::kLeader ? CommonVersion(node, true) : kRulesKnown);
+  }
+  return latest.rules < kOldestServedVersion && node.config().incarnation != Incarnation();
 }
 
 std::optional<bool> SupportsClusterVersion(const Node& node, NodeId peer) {
   const Membership& latest = node.membership().membership;
   const Member* member = latest.Find(peer);
-  // A member with a recorded incarnation had reported its support before the version was raised.
+  if (node.claims().IsTooOld(peer)) {
+    return false;
+  }
+  // A member with a recorded incarnation had reported its support before the version was raised beyond
+  // kOldestServedVersion.
   if (latest.IsPlain() || member == nullptr || member->incarnation != Incarnation()) {
     return true;
   }
@@ -112,7 +118,7 @@ std::optional<Membership> RecordVersionAndIncarnations(
   return known;
 }
 
-void RecordPeerVersion(const Node& node, const Message& message, MembershipClaims& claims) {
+bool RecordPeerVersion(const Node& node, const Message& message, MembershipClaims& claims) {
   const Membership& latest = node.membership().membership;
   const Member* sender = latest.Find(message.from);
   if (node.role() == Role::kLeader && sender != nullptr &&
@@ -120,6 +126,10 @@ void RecordPeerVersion(const Node& node, const Message& message, MembershipClaim
        sender->incarnation == Incarnation())) {
     claims.ToldRules(message.from, node.current_term(), message.rules_known);
   }
+  // Another machine with a member's ID says nothing about that member.
+  const bool is_other = sender != nullptr && sender->incarnation != Incarnation() &&
+                        sender->incarnation != message.incarnation;
+  return !is_other && claims.SetTooOld(message.from, message.rules_known < kOldestServedVersion);
 }
 
 }  // namespace lockstep::raft

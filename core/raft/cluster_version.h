@@ -29,7 +29,7 @@ std::optional<Membership> WithOriginAndVersion(const Membership& committed, Inca
 // Whether `log` is complete from index 1 and holds no client command.
 bool HoldsNoCommand(const Log& log);
 
-// Whether the cluster is new, and a leader has yet to record its version.
+// Whether a leader has yet to record the version of a new cluster, or to raise that of old data.
 bool AwaitsClusterVersion(const Node& node);
 
 // Whether `peer` supports the cluster version. Nullopt if it has not reported its version to the leader `node`.
@@ -40,8 +40,9 @@ std::optional<bool> SupportsClusterVersion(const Node& node, NodeId peer);
 std::optional<Membership> RecordVersionAndIncarnations(
     const Node& node, Instant elected, const std::map<NodeId, Incarnation>& first_heard);
 
-// On a leader, records the highest version that the sender supports, as long as a decision may depend on it.
-void RecordPeerVersion(const Node& node, const Message& message, MembershipClaims& claims);
+// On a leader, records the highest version that the sender supports, as long as a decision may depend on it. On any
+// node, records whether the sender is older than the previous release, and returns true if that is news.
+bool RecordPeerVersion(const Node& node, const Message& message, MembershipClaims& claims);
 
 }  // namespace lockstep::raft
 

@@ -38,6 +38,7 @@ struct Event {
     kHistoryDropped,  // index: of a compaction for want of space that this leader proposes; text: why
     kCheckpointStalled,  // it blocks writes, so this leader begins a transfer; text: for how long
     kSessionsEvicted,    // index: of the last entry that closes one; text: how many, and why
+    kPeerTooOld,  // peer: it runs an older release than the previous one, and is ignored; text: what to do
   };
   // Why, for programs: texts are for people.
   enum class Reason : std::uint8_t {

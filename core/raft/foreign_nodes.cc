@@ -256,8 +256,7 @@ ForeignNodeDetector::Verdict ForeignNodeDetector::Check(const Node& node,
                 (std::holds_alternative<RequestVote>(message.body) && message.origin == Origin() &&
                  !WhyBootstrapIsBlocked(history, node.log()).empty())};
   }
-  Verdict verdict = message.rules_known < kRulesWithOrigin ? Verdict{.drop = true}
-                                                           : refuse(Refused::Reason::kOtherCluster);
+  Verdict verdict = refuse(Refused::Reason::kOtherCluster);
   if (claims.Met(message.from,
                  {.incarnation = message.incarnation,
                   .origin = message.origin,
@@ -277,7 +276,7 @@ bool IsOfThisCluster(const Message& message, const Node& node) {
   const bool is_of_other_origin =
       own != Origin() && message.origin != Origin() && message.origin != own;
   return message.to == node.config().id && message.cluster == node.config().cluster &&
-         !is_of_other_origin;
+         !is_of_other_origin && message.rules_known >= kOldestServedVersion;
 }
 
 }  // namespace lockstep::raft

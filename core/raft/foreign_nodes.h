@@ -53,7 +53,8 @@ std::string WhyBootstrapIsBlocked(const MembershipHistory& history, const Log& l
 // Whether `node` has no data, and lacks the pre-vote of an initial member (Config::unanimous_bootstrap).
 bool AwaitsInitialMembers(const Node& node, const std::set<NodeId>& granted);
 
-// Whether the message is addressed to `node` and comes from its cluster. For code that reads messages outside Node.
+// Whether the message is addressed to `node` and comes from its cluster, and from a supported release. For code that
+// reads messages outside Node.
 bool IsOfThisCluster(const Message& message, const Node& node);
 
 }  // namespace lockstep::raft

@@ -41,45 +41,12 @@ struct Member {
 };
 
 // The cluster version ("rules") decides what a committed entry does, so that members of different
-// releases apply it alike. A leader raises it once all members know a newer one. Release 0.1 knows 1.
+// releases apply it alike. A leader raises it once all members know a newer one.
+// The state before the first entry has version 1.
 inline constexpr std::uint32_t kRulesKnown = 8;
-// That of the previous release. A member serves no client until its state has this version.
+// That of the previous release. A leader raises a lower version without asking, and writes wait for that. Members of
+// older releases are refused.
 inline constexpr std::uint32_t kOldestServedVersion = 7;
-inline constexpr std::uint32_t kRulesOfRelease02 = 4;
-inline constexpr std::uint32_t kRulesOfRelease03 = 5;
-inline constexpr std::uint32_t kRulesOfRelease04 = 6;
-inline constexpr std::uint32_t kRulesOfRelease05 = 7;
-// Whoever knows these reads configurations that have an origin, or other rules than the first.
-inline constexpr std::uint32_t kRulesWithOrigin = 2;
-// From this version on, sessions have owners and keep no reply to a read, and a transaction that the
-// store refuses has no effect.
-inline constexpr std::uint32_t kRulesWithOwners = 2;
-// Whoever knows these reads snapshots whose rows have no kinds (core/kv/rows.h).
-inline constexpr std::uint32_t kRulesWithRows = 3;
-// Whoever knows these keeps the history of keys (core/kv/mvcc/history.h), and knows leases.
-inline constexpr std::uint32_t kRulesWithHistory = 4;
-// A compaction can advance the revision (kv::Compact::advances).
-inline constexpr std::uint32_t kRulesWithAdvance = 5;
-// One revision holds any number of changes. Before, every 65,536 changes took another revision.
-inline constexpr std::uint32_t kRulesWithLargeRevisions = 5;
-// Conditions order lease IDs as signed numbers.
-inline constexpr std::uint32_t kRulesWithSignedLeases = 5;
-// Parts of snapshots may be compressed (storage/snapshot/chunk_compression.h).
-inline constexpr std::uint32_t kRulesWithCompressedSnapshots = 5;
-// Only the keys that a sorted or filtered range returns count towards kv::kReplyBytesMax.
-inline constexpr std::uint32_t kRulesWithSelectedSize = 5;
-// Commands carry credentials, and the state has users, roles, tokens and alarms.
-inline constexpr std::uint32_t kRulesWithAuth = 5;
-// Commands for a state machine of the user's.
-inline constexpr std::uint32_t kRulesWithInvocations = 5;
-// A put may carry its value compressed (core/kv/command/compressed_value.h).
-inline constexpr std::uint32_t kRulesWithCompressedValues = 6;
-// Members may store values outside state.db (storage/state/value_file.h), since none will roll back to release 0.3.
-inline constexpr std::uint32_t kRulesWithValueFiles = 6;
-// Keep-alives are confirmed in memory, messages carry cluster time, and only kv::ExpireLeases lets a lease expire.
-inline constexpr std::uint32_t kRulesWithRenewalsInMemory = 7;
-// A cluster can be a standby, or be fenced, and no lease expires during a CORRUPT alarm.
-inline constexpr std::uint32_t kRulesWithStandby = 7;
 
 // Bounds of what a membership may hold; larger ones are refused where they enter.
 inline constexpr std::size_t kMembersMax = 64;
@@ -101,7 +68,7 @@ struct Membership {
     const auto found = members.find(id);
     return found == members.end() ? nullptr : &found->second;
   }
-  // Whether members of the first release can read it, and apply the commands that follow it.
+  // Whether it is as every cluster begins: no leader has recorded an origin or a version.
   bool IsPlain() const { return origin == Origin() && proposed_origin == Origin() && rules == 1; }
   bool IsRemoved(NodeId id) const { return id < next_id && members.count(id) == 0; }
   // Votes in either half.

@@ -1,5 +1,6 @@
 #include "core/raft/membership_change.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace lockstep::raft {
@@ -20,7 +21,7 @@ std::string Add(Membership& to, const NewMember& add) {
            std::to_string(add.origin.value) + "; this cluster's is " +
            std::to_string(to.origin.value);
   }
-  if (add.rules_known < to.rules || (add.rules_known < kRulesWithOrigin && !to.IsPlain())) {
+  if (add.rules_known < std::max(to.rules, kOldestServedVersion)) {
     return "the node's release is too old for this cluster version: upgrade it first";
   }
   if (to.members.size() >= kMembersMax) {

@@ -10,8 +10,8 @@ namespace {
 constexpr Duration kReportEvery = Seconds(60);
 constexpr Duration kRecentlySeen = Seconds(60);
 
-template <class Value>
-void LimitToMembersMax(std::map<NodeId, Value>& kept) {
+template <class ByNode>
+void LimitToMembersMax(ByNode& kept) {
   if (kept.size() > kMembersMax) {
     kept.erase(kept.begin());
   }
@@ -28,6 +28,16 @@ std::optional<std::uint32_t> MembershipClaims::RulesOf(NodeId peer, Term term) c
   const auto found = rules_.find(peer);
   return found == rules_.end() || found->second.term != term ? std::nullopt
                                                              : std::optional(found->second.rules);
+}
+
+bool MembershipClaims::SetTooOld(NodeId peer, bool is_too_old) {
+  if (!is_too_old) {
+    too_old_.erase(peer);
+    return false;
+  }
+  const bool is_new = too_old_.insert(peer).second;
+  LimitToMembersMax(too_old_);
+  return is_new;
 }
 
 bool MembershipClaims::Met(NodeId peer, Stranger node, Instant now) {

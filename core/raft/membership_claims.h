@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "core/types.h"
@@ -30,6 +31,11 @@ class MembershipClaims {
   // Returns the version that `peer` reported in `term`, if any.
   std::optional<std::uint32_t> RulesOf(NodeId peer, Term term) const;
 
+  // Records whether the latest message of `peer` came from a release before the previous one. Returns true if it did,
+  // and that is new.
+  bool SetTooOld(NodeId peer, bool is_too_old);
+  bool IsTooOld(NodeId peer) const { return too_old_.contains(peer); }
+
   // Records a foreign node. Returns true if a warning is due: for a new incarnation, and then once a minute.
   bool Met(NodeId peer, Stranger node, Instant now);
   // Returns null unless this incarnation of `peer` is recorded as foreign.
@@ -50,6 +56,7 @@ class MembershipClaims {
     Instant at;
   };
   std::map<NodeId, Rules> rules_;
+  std::set<NodeId> too_old_;  // at most kMembersMax
   // Heard() does not erase these: a member and a foreign node with its ID may send alternately.
   std::map<NodeId, Report> last_reports_;
   std::map<NodeId, Stranger> foreign_nodes_;  // at most kMembersMax

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/bytes.h"
+#include "core/raft/membership.h"
 #include "core/reason.h"
 #include "core/types.h"
 
@@ -128,7 +129,7 @@ struct InstallSnapshot {
 // Either: the receiver's durable state covers `match`, by this snapshot or without it. Or, if that
 // is 0: it got the part at `offset` of this snapshot, and durably has what comes before `next`.
 struct InstallSnapshotReply {
-  // This `offset` reports that the receiver has rejected the snapshot. No chunk has it, so earlier releases ignore it.
+  // This `offset` reports that the receiver has rejected the snapshot. No chunk has it.
   static constexpr std::uint64_t kRejected = (std::uint64_t{1} << 63) - 1;
 
   Index match;
@@ -152,8 +153,7 @@ struct Refused {
     kRemoved = 1,       // the committed configuration is one that it was removed from
     kOtherIncarnation,  // its files are not those that the member of this id has promised with
     kForgotten,         // its log lacks what it had acknowledged
-    // It belongs to a cluster that was founded apart from the sender's. No reason to stop; never
-    // said to members of the first release, which could not read it.
+    // It belongs to a cluster that was founded apart from the sender's. No reason to stop.
     kOtherCluster,
   };
   Reason reason = Reason::kRemoved;
@@ -184,12 +184,11 @@ struct ReadIndexReply {
 };
 
 // A command of a client of the sender's, for the leader of the term to propose
-// (core/replica/forwarding.h). Only between members that know raft::kRulesWithHistory.
+// (core/replica/forwarding.h).
 struct Forward {
   std::uint64_t number = 0;  // no other command of the sender has it, also of its earlier lives
   Bytes command;
-  // Instead of a command, the sender asks when this lease expires. Below cluster version 7, a leader refuses the empty
-  // command as invalid.
+  // Instead of a command, the sender asks when this lease expires.
   std::optional<LeaseId> query = {};
 
   friend bool operator==(const Forward&, const Forward&) = default;
@@ -279,10 +278,10 @@ struct Message {
   // With an AppendEntriesReply the sender's own; with an AppendEntries what a quorum agrees on.
   StateDigest state;
   // Of the sender's latest configuration, committed or not, and the latest rules that it could
-  // apply commands by. A member of the first release tells neither: both are 0.
+  // apply commands by.
   Origin origin;
-  std::uint32_t rules_known = 0;
-  // The latest that the sender knows (Node::cluster_time()); none below cluster version 7.
+  std::uint32_t rules_known = kRulesKnown;
+  // The latest that the sender knows (Node::cluster_time()); none below kOldestServedVersion.
   ClockReading clock = {};
 
   friend bool operator==(const Message&, const Message&) = default;

@@ -100,7 +100,7 @@ void Node::Advance(Instant now) {
       // The rounds of reads must not postpone this timer: stalls are checked when it expires.
       leader->next_heartbeat = now_ + config_.heartbeat_interval;
       // Only here, after the check of the quorum: a pause of this process must not count for a successor.
-      if (membership().membership.rules >= kRulesWithRenewalsInMemory) {
+      if (membership().membership.rules >= kOldestServedVersion) {
         clock_ = {current_term(), cluster_time()};
       }
       HeartbeatAll();
@@ -143,10 +143,6 @@ bool Node::Receive(const Message& message, Instant now) {
     if (message.origin == Origin() || message.origin == latest.origin ||
         message.origin == latest.proposed_origin) {
       leader->first_heard.emplace(message.from, message.incarnation);
-    }
-    if (message.rules_known == 0) {
-      priorities_.RecordTransferRequest(
-          *this, message.from);  // a member of the first release cannot say it
     }
   }
   if (const auto* refused = std::get_if<Refused>(&message.body)) {
@@ -237,6 +233,8 @@ std::variant<LogPosition, ProposalRefusal> Node::Propose(Bytes payload, Instant 
 
 NodeEffects Node::TakeEffects() {
   Proceed();
+  std::erase_if(effects_.messages,
+                [this](const Message& message) { return claims().IsTooOld(message.to); });
   effects_.write = writer_.TakeWrite(now_);
   effects_.deadline = NextDeadline();
   return Take(effects_);

@@ -251,7 +251,7 @@ class Node {
   const MembershipClaims& claims() const { return history_.claims(); }
   // Why this node, which belongs to no cluster, founds none. Empty if it may, or belongs to one.
   std::string WhyItWaits() const;
-  // Whether the cluster is new, and a leader has yet to write its cluster version.
+  // Whether a leader has yet to write the version of a new cluster, or to raise that of old data.
   bool AwaitsVersion() const { return AwaitsClusterVersion(*this); }
   // Whether the only leader that this node hears has a log of another history.
   bool ConflictsWithLeader() const { return foreign_nodes_.ConflictsWithLeader(leader()); }
@@ -266,7 +266,8 @@ class Node {
   bool IsLive(NodeId member) const;
   bool HasQuorum(const std::set<NodeId>& granted) const;
   // Whether `peer` has told this node, as leader of this term, that it cannot read what the cluster
-  // writes: it gets nothing until it is upgraded. One that was away when the cluster was founded.
+  // writes: it gets nothing until it is upgraded. One that was away when the cluster was founded,
+  // or one that is older than the previous release.
   bool IsOutdated(NodeId peer) const { return SupportsClusterVersion(*this, peer) == false; }
   // Of the entry committed last while leading, from append to commit.
   std::optional<Duration> commit_time() const { return commit_time_; }

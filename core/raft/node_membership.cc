@@ -135,7 +135,13 @@ bool Node::IsLive(NodeId member) const {
 
 // Returns true if the message must be ignored because the sender is not a member of this cluster.
 bool Node::RefuseSender(const Message& message) {
-  RecordPeerVersion(*this, message, history_.claims());
+  if (RecordPeerVersion(*this, message, history_.claims())) {
+    Emit(Event::Kind::kPeerTooOld, message.from, commit_index_,
+         "it runs an older release than the previous one, and is ignored: upgrade it");
+  }
+  if (message.rules_known < kOldestServedVersion) {
+    return true;
+  }
   const ForeignNodeDetector::Verdict verdict = foreign_nodes_.Check(*this, history_, message);
   if (!verdict.warning.empty()) {
     Emit(Event::Kind::kOtherCluster, message.from, commit_index_, verdict.warning);

@@ -5,8 +5,7 @@
 //
 // Heartbeats carry cluster time, but a restart of all members loses the time since the last entry. To bound that, the
 // leader also ticks while anything can expire, at least once in a renewal window. If something has outlived an earlier
-// leader, the interval starts at 0.7 s and doubles, so that repeated restarts cannot stop the clock. Below cluster
-// version 7, only entries carry the time, and the interval stays at 0.7 s.
+// leader, the interval starts at 0.7 s and doubles, so that repeated restarts cannot stop the clock.
 
 #ifndef LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 #define LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_

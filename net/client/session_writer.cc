@@ -99,7 +99,7 @@ Outcome<v1::ExecuteResponse> SessionWriter::Execute(Caller::Call& call, std::str
   }
   v1::ExecuteRequest request;
   if (!has_execute) {
-    // Probe before opening a session: etcd has no sessions, and followers of 0.2 do not forward OpenSession.
+    // Probe before opening a session: etcd has no sessions.
     auto probe = caller_.Invoke<v1::ExecuteResponse>(
         call, {kExecute, Idempotency::kReadOnly, IsUnimplemented}, request);
     if (!probe.done()) {
@@ -179,17 +179,15 @@ void SessionWriter::CloseSession() {
   if (session == nullptr) {
     return;
   }
-  std::string address = caller_.CurrentAddress().value_or("");
+  const std::string address = caller_.CurrentAddress().value_or("");
   v1::CloseSessionRequest request;
   request.set_session_id(session->id().value);
   request.set_forward(true);
   v1::CloseSessionResponse response;
   const CallParameters parameters{.deadline = caller_.environment().Now() + kCloseSessionTimeout};
-  // Retry once: a follower of an earlier release redirects instead of forwarding.
-  for (int i = 0; i < 2 && !address.empty(); ++i) {
-    const std::optional<Error> error =
-        caller_.Send(address, "/lockstep.v1.Kv/CloseSession", request, &response, parameters);
-    address = error ? error->leader_address : "";
+  if (!address.empty()) {
+    // If this fails, the session expires.
+    caller_.Send(address, "/lockstep.v1.Kv/CloseSession", request, &response, parameters);
   }
 }
 

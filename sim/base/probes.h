@@ -146,8 +146,8 @@ namespace lockstep::sim {
   PROBE(kReadOutlastedWrite, "keys written while a read ran") \
   PROBE(kRanAsSingleNodeCluster, "node was a cluster by itself before") \
   PROBE(kForeignNodeDetected, "member of another cluster found out") \
-  PROBE(kUpgraded, "node of the first release upgraded") \
-  PROBE(kOldFormatFilesFound, "files of the first release found") \
+  PROBE(kUpgraded, "node of the previous release upgraded") \
+  PROBE(kOldFormatFilesFound, "files of the previous release found") \
   PROBE(kMessageRefusedByQueue, "message refused by the queue of a narrow link") \
   PROBE(kSenderNotifiedOfLoss, "sender told that messages were lost") \
   PROBE(kSessionClosed, "session closed by its client") \

@@ -75,7 +75,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"configuration", "A node uses the last configuration in its log."},
   {"membership-change", "A change does exactly what was requested, and its response is true of a committed configuration. A promoted learner has caught up."},
   {"cluster-identity", "Members accept each other, and no node of another cluster. Whatever happens to volumes, no intact member is expelled, and all that serve are one cluster."},
-  {"compatibility", "Members of earlier releases get nothing that they cannot read. Messages survive their codec."},
+  {"compatibility", "Members of the previous release get nothing that they cannot read. Messages survive their codec."},
   {"", "Liveness and resources"},
   {"catch-up", "After the faults, if a quorum works, healthy members catch up within a bound, and are listed at their addresses.", "retransmit_timeout_us snapshot_timeout_us"},
   {"progress", "In the liveness phase a healthy quorum serves every request in time, lease reads and bounded reads without a round trip, and every watch and stream is current. In any phase, a member ends the watches that it cannot serve, and the forwarded writes that were lost."},

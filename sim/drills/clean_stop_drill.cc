@@ -119,7 +119,7 @@ class CleanStopDrill : public OfflineDrill {
     }
   }
 
-  // Release 0.2 leaves the record in place and keeps writing to the log.
+  // An older release leaves the record in place and keeps writing to the log.
   void CheckStaleRecord(const std::string& record) {
     if (std::optional<server::OpenedFiles> files = Open()) {
       raft::Write write;

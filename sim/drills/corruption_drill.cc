@@ -65,12 +65,8 @@ class CorruptionDrill : public OfflineDrill {
     StartAfterDivergence();
     if (absl::StatusOr<storage::NodeFiles> files = LockFiles("", identity_);
         files.ok() && random().Chance(1, 2)) {
-      // A downgrade to release 0.1 is refused for most clusters.
-      constexpr storage::Release kReleases[] = {storage::Release::k01, storage::Release::k02,
-                                                storage::Release::k03, storage::Release::k04,
-                                                storage::Release::k05};
-      storage::LowerNodeFiles(*std::move(files), kReleases[random().Below(std::size(kReleases))])
-          .IgnoreError();
+      // Most clusters have too high a version for it.
+      storage::LowerNodeFiles(*std::move(files)).IgnoreError();
     }
     if (absl::StatusOr<storage::NodeFiles> files = LockFiles("", identity_); files.ok()) {
       stored_ = std::move(files->stored);

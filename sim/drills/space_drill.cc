@@ -206,7 +206,7 @@ class SpaceDrill : public OfflineDrill {
     kv::Delta delta = data_.TakeDelta();
     if (uses_value_files_) {
       delta.membership.membership = raft::MembershipOf({{1}});
-      delta.membership.membership.rules = raft::kRulesWithValueFiles;
+      delta.membership.membership.rules = raft::kRulesKnown;
     }
     return delta;
   }

@@ -241,8 +241,7 @@ void Nemesis::ApplyPendingCrashes() {
 }
 
 bool Nemesis::NeedsUpgrade(const SimNode& node) const {
-  return targets_.plan.settings.upgrade != 0 && node.running() &&
-         (node.RunsFirstRelease() || node.RunsOlderVersion()) &&
+  return targets_.plan.settings.upgrade != 0 && node.running() && node.RunsPreviousRelease() &&
          std::ranges::any_of(targets_.nodes, [&node](const auto& each) {
            return each->running() && each->replica().node().IsOutdated(node.id());
          });

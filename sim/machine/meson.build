@@ -1,6 +1,6 @@
 sim_src += files(
   'driver.cc',
-  'first_release.cc',
+  'previous_release.cc',
   'link_faults.cc',
   'machine.cc',
   'network.cc',

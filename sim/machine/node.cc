@@ -10,8 +10,8 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/membership/identity.h"
 #include "sim/base/process.h"
-#include "sim/machine/first_release.h"
 #include "sim/machine/node_services.h"
+#include "sim/machine/previous_release.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -156,7 +156,7 @@ void SimNode::SetForeignIdentity(bool is_foreign) {
 
 bool SimNode::MayRunStandalone() const {
   return !has_started_ && restart_count() == 0 && !has_process() &&
-         disk().room() == Disk::kPlenty && !BeganWithFirstRelease() && settings_.upgrade < 3 &&
+         disk().room() == Disk::kPlenty && settings_.upgrade == 0 &&
          settings_.bootstrap == kBootstrapStatic && !is_spare();
 }
 
@@ -195,20 +195,13 @@ void SimNode::Receive(const raft::Message& message) {
       replica().node().committed_membership().membership.origin == Origin()) {
     return;  // no node could detect that it comes from a twin cluster
   }
-  if (RunsFirstRelease() && message.rules_known != 0) {
+  if (RunsPreviousRelease() && message.rules_known > raft::kOldestServedVersion) {
     if (message.cluster == kCluster && message.to == id_) {
-      CheckFirstReleaseReads(message);  // a misaddressed message is dropped unread
+      CheckPreviousReleaseReads(message);  // a misaddressed message is dropped unread
     }
     raft::Message downgraded = message;
-    AsFirstRelease(&downgraded);
-    return Receive(downgraded);
-  }
-  if (RunsOlderVersion() && message.rules_known > older_version()) {
-    if (message.cluster == kCluster && message.to == id_) {
-      CheckOlderVersionReads(message, older_version());
-    }
-    raft::Message downgraded = message;
-    downgraded.rules_known = older_version();  // as a leader it raises the version no further
+    downgraded.rules_known =
+        raft::kOldestServedVersion;  // as a leader it raises the version no further
     return Receive(downgraded);
   }
   driver_->Deliver(message);
@@ -245,13 +238,7 @@ void SimNode::DowngradeFiles() {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
       "", machine_.vfs.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
       static_cast<std::uint64_t>(settings_.page_bytes));
-  if (files.ok() &&
-      storage::LowerNodeFiles(*std::move(files), BeganWithFirstRelease()  ? storage::Release::k01
-                                                 : settings_.upgrade == 3 ? storage::Release::k02
-                                                 : settings_.upgrade == 4 ? storage::Release::k03
-                                                 : settings_.upgrade == 5 ? storage::Release::k04
-                                                                          : storage::Release::k05)
-          .ok()) {
+  if (files.ok() && storage::LowerNodeFiles(*std::move(files)).ok()) {
     world_.probes.Count(Probe::kOldFormatFilesFound);
     Notify(&NodeListener::FilesDowngraded);
   }
@@ -307,10 +294,8 @@ void SimNode::DiscardData(const std::string& why) {
 // ---- The replica
 
 void SimNode::Send(raft::Message message) {
-  if (RunsFirstRelease()) {
-    AsFirstRelease(&message);
-  } else if (RunsOlderVersion()) {
-    message.rules_known = older_version();
+  if (RunsPreviousRelease()) {
+    message.rules_known = raft::kOldestServedVersion;
   }
   SimPeerLinks& links = machine_.services().links();
   links.Connect(message.to);
@@ -358,14 +343,9 @@ void SimNode::StopBecause(const absl::Status& status) {
 }
 
 // The only member of a cluster raises the cluster version immediately, which ends the emulation.
-bool SimNode::RunsFirstRelease() const {
-  return BeganWithFirstRelease() && restart_count() == 0 && !is_spare() &&
-         replica().node().membership().membership.IsPlain();
-}
-
-bool SimNode::RunsOlderVersion() const {
-  return BeganWithOlderVersion() && restart_count() == 0 && !is_spare() &&
-         replica().node().membership().membership.rules <= older_version();
+bool SimNode::RunsPreviousRelease() const {
+  return BeganWithPreviousRelease() && restart_count() == 0 && !is_spare() &&
+         replica().node().membership().membership.rules <= raft::kOldestServedVersion;
 }
 
 void SimNode::StepClockBack(Duration by) {

@@ -84,9 +84,8 @@ class SimNode final : private Machine::Owner {
   bool crash_is_due() const { return machine_.must_stop(); }
   // Whether the process is exiting voluntarily, as after a disk error, and so without a power cut.
   bool exits_voluntarily() const { return exits_voluntarily_; }
-  // Whether the node still emulates release 0.1; or 0.2 or 0.3, by their cluster version. REQUIRES: running().
-  bool RunsFirstRelease() const;
-  bool RunsOlderVersion() const;
+  // Whether the node still emulates the previous release. REQUIRES: running().
+  bool RunsPreviousRelease() const;
 
   // Whether the node will never run under its ID again: its files are corrupt or lost, or it was removed.
   bool given_up() const { return is_repairing_ || is_permanently_down(); }
@@ -191,15 +190,8 @@ class SimNode final : private Machine::Owner {
   void OnEffects(const Effects& effects) override;
   void OnDiskFailure(const absl::Status& status, const char* what) override;
 
-  bool BeganWithFirstRelease() const {
+  bool BeganWithPreviousRelease() const {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && number().value % 2 == 0);
-  }
-  bool BeganWithOlderVersion() const { return settings_.upgrade >= 3 && number().value % 2 == 0; }
-  std::uint32_t older_version() const {
-    return settings_.upgrade == 3   ? raft::kRulesOfRelease02
-           : settings_.upgrade == 4 ? raft::kRulesOfRelease03
-           : settings_.upgrade == 5 ? raft::kRulesOfRelease04
-                                    : raft::kRulesOfRelease05;
   }
   bool is_permanently_down() const {
     return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax;

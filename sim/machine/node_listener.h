@@ -155,7 +155,7 @@ class NodeListener {
   // The replica is about to be notified that a step of maintenance is complete.
   virtual void Maintained(const SimNode&) {}
 
-  // The files were rewritten in the format of an earlier release, without any partly received snapshot.
+  // The files were rewritten in the format of the previous release.
   virtual void FilesDowngraded(const SimNode&) {}
 
   // The node has read a snapshot chunk for a follower, or has closed the view of state.db that chunks are read from.

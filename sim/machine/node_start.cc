@@ -22,8 +22,7 @@ namespace lockstep::sim {
 
 void SimNode::Start() {
   machine_.StartProcess();
-  if ((BeganWithFirstRelease() || BeganWithOlderVersion()) && restart_count() == 1 &&
-      has_started_) {
+  if (BeganWithPreviousRelease() && restart_count() == 1 && has_started_) {
     DowngradeFiles();
   }
   const std::uint64_t cut = std::exchange(cut_in_start_, 0);
@@ -177,7 +176,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   }
   has_started_ = true;
   machine_.flags.expects_data |= !is_deployed_;
-  if (BeganWithFirstRelease() && restart_count() == 1) {
+  if (BeganWithPreviousRelease() && restart_count() == 1) {
     world_.probes.Count(Probe::kUpgraded);
   }
   auto& [wal_lock, store, stored] = std::get<server::OpenedFiles>(opened);

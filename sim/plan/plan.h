@@ -92,7 +92,7 @@ struct Settings {
   std::int64_t clock_drift_ppm = kCoreDefaults.raft.clock_drift_ppm;
   // 1: each start randomizes some of the node's limits; 2: all that may differ, except request limits; 3: those too.
   std::int64_t own_limits = 0;
-  // Until they restart, 1: all nodes run release 0.1; 2: those with even IDs; 3, 4: those run 0.2, 0.3.
+  // Until they restart, 1: all nodes run the previous release; 2: those with even IDs.
   std::int64_t upgrade = 0;
 
   // The services (sim/machine/node_services.h).

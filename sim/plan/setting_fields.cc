@@ -126,9 +126,8 @@ const std::vector<SettingField>& SettingFields() {
        "those too.",
        &Settings::own_limits, 0, 3},
       {"upgrade",
-       "Until they restart, 1: all nodes run release 0.1; 2: those with even IDs; 3: those with "
-       "even IDs run 0.2; 4: they run 0.3; 5: they run 0.4; 6: they run 0.5.",
-       &Settings::upgrade, 0, 6},
+       "Until they restart, 1: all nodes run the previous release; 2: those with even IDs.",
+       &Settings::upgrade, 0, 2},
       {"node_tasks",
        "1: nodes run their periodic tasks: health, auto-compaction and address updates.",
        &Settings::node_tasks, 0, 1},

@@ -322,6 +322,8 @@ RaftEventText TextOfRaftEvent(raft::Event::Kind kind) {
       return {"checkpoint-stalled", "finds its checkpoint stalled"};
     case kSessionsEvicted:
       return {"sessions-evicted", "closes sessions for lack of memory"};
+    case kPeerTooOld:
+      return {"member-outdated", "ignores a member of an unsupported release"};
   }
   return {"?", "?"};
 }

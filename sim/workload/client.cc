@@ -328,11 +328,6 @@ std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& 
     task.unresolved -= error.certain ? 1 : 0;
     CheckProgress(client, task,
                   !error.certain || error.kind == net::ErrorKind::kDropped ? &error : nullptr);
-    if (is_etcd && error.kind == net::ErrorKind::kNotLeader &&
-        (settings().upgrade == 1 || settings().upgrade == 2)) {
-      // Members of release 0.1 do not forward, and this API names no leader.
-      return std::nullopt;
-    }
     const std::int64_t spread_us =
         world_.liveness.is_active() ? 0 : settings().attempt_timeout_us / 10;
     const Duration pause = Microseconds(1000 + client.random.Between(0, spread_us));

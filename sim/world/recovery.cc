@@ -305,7 +305,7 @@ bool World::HasLatestVersionIfPossible() const {
          std::ranges::any_of(members.members, [this](const auto& member) {
            const SimNode* const each = FindNode(nodes_, member.first);
            return each == nullptr || !each->running() || each->has_foreign_identity() ||
-                  each->RunsFirstRelease() || each->RunsOlderVersion();
+                  each->RunsPreviousRelease();
          });
 }
 

@@ -49,7 +49,6 @@ class LogStore::Impl {
   absl::Status MakeDurable();
   std::uint64_t found_format() const { return found_format_; }
   absl::Status StartWriting() { return Remember(TryStartWriting()); }
-  absl::Status Lower();
   absl::Status Save(std::span<const raft::Write> writes);
   const std::optional<std::string>& link_target() const { return link_target_; }
   absl::Status Relocate(const std::string& path) { return Remember(TryRelocate(path)); }
@@ -60,7 +59,6 @@ class LogStore::Impl {
   absl::Status TryStartWriting();
   // Gives the files today's format.
   absl::Status Lift();
-  absl::Status TryLower();
   std::string entries_path() const {
     return link_target_.value_or(connection_->path() + kEntriesSuffix);
   }
@@ -274,39 +272,6 @@ absl::Status LogStore::Impl::Lift() {
   return connection_->CheckpointWal();
 }
 
-absl::Status LogStore::Impl::Lower() {
-  CORE_ASSERT(loaded_ && !writing_);
-  LOCKSTEP_RETURN_IF_ERROR(failure_);
-  if (format_ == &LogFormat2()) {
-    return absl::OkStatus();
-  }
-  written_ = true;
-  LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
-  return Remember(TryLower());
-}
-
-absl::Status LogStore::Impl::TryLower() {
-  LOCKSTEP_RETURN_IF_ERROR(connection_->EmptyWal(wal_frames_));
-  LOCKSTEP_ASSIGN_OR_RETURN(const raft::DurableState state, TryLoad());
-  TransactionStatements statements(*connection_);
-  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
-  for (const Format::Table& table : format_->tables) {
-    LOCKSTEP_RETURN_IF_ERROR(connection_->Execute("DROP TABLE " + table.name));
-  }
-  for (const Format::Table& table : LogFormat2().tables) {
-    LOCKSTEP_RETURN_IF_ERROR(connection_->Execute(table.sql));
-  }
-  LOCKSTEP_RETURN_IF_ERROR(WriteLog2(*connection_, state));
-  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*connection_, LogFormat2(), identity_, incarnation_, true));
-  LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
-  format_ = &LogFormat2();
-  if (entries_) {
-    // Only its room matters from now on.
-    LOCKSTEP_RETURN_IF_ERROR(BatchFile::Create(entries_path(), vfs_, incarnation_.value).status());
-  }
-  return connection_->SetKeepWalOnClose(false);
-}
-
 absl::Status LogStore::Impl::Save(std::span<const raft::Write> writes) {
   CORE_ASSERT(writing_ || !failure_.ok());
   LOCKSTEP_RETURN_IF_ERROR(failure_);
@@ -433,7 +398,6 @@ absl::Status LogStore::MakeDurable() { return impl_->MakeDurable(); }
 const std::optional<std::string>& LogStore::link_target() const { return impl_->link_target(); }
 absl::Status LogStore::Relocate(const std::string& path) { return impl_->Relocate(path); }
 absl::Status LogStore::StartWriting() { return impl_->StartWriting(); }
-absl::Status LogStore::Lower() { return impl_->Lower(); }
 absl::Status LogStore::Save(std::span<const raft::Write> writes) { return impl_->Save(writes); }
 std::uint64_t LogStore::size_bytes() const { return impl_->size_bytes(); }
 

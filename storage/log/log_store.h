@@ -77,10 +77,6 @@ class LogStore {
   // REQUIRES: Create() or Load() has succeeded.
   absl::Status StartWriting();
 
-  // Gives the file the format of the first release (storage/migrate/log_format_2.h), in place of
-  // StartWriting(): all or nothing, durable when it returns. REQUIRES: as there.
-  absl::Status Lower();
-
   // Stores all `writes`, in order, in one batch, and syncs it. On an error it is not known
   // what the file holds, and the store can no longer be used.
   // REQUIRES: StartWriting() has succeeded; the writes' ids are consecutive, in and across calls;

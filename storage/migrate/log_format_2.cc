@@ -57,14 +57,6 @@ absl::StatusOr<raft::HardState> ReadHardState(const Connection& connection) {
   return state;
 }
 
-absl::Status InsertHardState(const Connection& connection, const raft::HardState& state) {
-  LOCKSTEP_ASSIGN_OR_RETURN(Statement insert,
-                            connection.Prepare("INSERT INTO hard_state(one, current_term, "
-                                               "voted_for, checksum) VALUES(1, ?, ?, ?)"));
-  insert.BindAll(state.current_term.value, state.voted_for.value, ChecksumOf(state));
-  return insert.Run();
-}
-
 std::uint64_t ChecksumOfBase(const raft::LogPosition& base) {
   return Checksum(RowKind::kBase).Add(base.index.value).Add(base.term.value).value();
 }
@@ -137,27 +129,6 @@ absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection) {
                            absl::StrFormat("table entry, log_index %d: %s", index.value, error));
     }
   }
-}
-
-absl::Status WriteLog2(const Connection& connection, const raft::DurableState& state) {
-  LOCKSTEP_RETURN_IF_ERROR(InsertHardState(connection, state.hard_state));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      Statement insert_base,
-      connection.Prepare("INSERT INTO base(one, log_index, term, checksum) VALUES(1, ?, ?, ?)"));
-  insert_base.BindAll(state.base.index.value, state.base.term.value, ChecksumOfBase(state.base));
-  LOCKSTEP_RETURN_IF_ERROR(insert_base.Run());
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      Statement insert,
-      connection.Prepare("INSERT INTO entry(log_index, term, time, kind, payload, checksum) "
-                         "VALUES(?, ?, ?, ?, ?, ?)"));
-  for (const raft::Entry& entry : state.entries) {
-    const auto kind = static_cast<std::uint64_t>(entry.kind);
-    const std::string_view payload = entry.payload.view();
-    insert.BindAll(entry.index.value, entry.term.value, entry.time.value, kind, payload,
-                   ChecksumOf(entry.index, entry.term, entry.time, kind, payload));
-    LOCKSTEP_RETURN_IF_ERROR(insert.Run());
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace lockstep::storage

@@ -1,5 +1,5 @@
-// Format 2 of log.db, from release 0.1. A starting node migrates it to the current format, and a downgrade writes it
-// again (docs/reference/formats.md). It has no log.db-entries; the log is in these tables of log.db:
+// Format 2 of log.db, from release 0.1. A starting node migrates it to the current format
+// (docs/reference/formats.md). It has no log.db-entries; the log is in these tables of log.db:
 //
 //   entry           one row per log entry; rows up to the base are obsolete
 //     log_index       INTEGER  primary key
@@ -25,9 +25,6 @@ const Format& LogFormat2();
 
 // Reads the whole log, and verifies every row.
 absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection);
-
-// Writes `state` in the open transaction. REQUIRES: the tables exist and are empty.
-absl::Status WriteLog2(const Connection& connection, const raft::DurableState& state);
 
 }  // namespace lockstep::storage
 

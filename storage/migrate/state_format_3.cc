@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "core/kv/codec.h"
 #include "core/kv/format/tables.h"
 #include "storage/file/checksum.h"
 #include "storage/state/state_rows.h"
@@ -112,26 +111,6 @@ absl::StatusOr<Summary3> ReadSummary3(const Connection& connection) {
   return summary;
 }
 
-absl::Status WriteSummary3(const Connection& connection, const Summary3& summary) {
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      Statement insert,
-      connection.Prepare(
-          "INSERT INTO summary(one, side, applied_index, applied_term, time, revision, digest, "
-          "membership_index, membership, key_count, session_count, received_index, received_term, "
-          "received_next, received_keys, received_sessions, checksum) "
-          "VALUES(1, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"));
-  const StoredSummary& stored = summary.stored;
-  const std::string membership = raft::EncodeMembership(stored.membership.membership);
-  insert.BindAll(
-      static_cast<std::uint64_t>(stored.side), stored.summary.applied_index.value,
-      stored.summary.applied_term.value, stored.summary.time.value, stored.summary.revision.value,
-      stored.summary.digest, stored.membership.index.value, membership, summary.rows.keys,
-      summary.rows.sessions, stored.received.last_included.index.value,
-      stored.received.last_included.term.value, stored.received.next, summary.received_rows.keys,
-      summary.received_rows.sessions, ChecksumOf(summary, membership));
-  return insert.Run();
-}
-
 // Decodes each row of `table` with `read`, and passes it to `take`. Returns DataLoss for a corrupt or missing row.
 absl::Status ReadTable(const Connection& connection, const std::string& table, const char* columns,
                        std::uint64_t count,
@@ -231,55 +210,6 @@ absl::StatusOr<OlderState> OpenState3(const Connection& connection) {
   return OlderState{std::move(migrated), [&connection, summary](const TakeRow& take) {
                       return ReadRows3(connection, summary, take);
                     }};
-}
-
-absl::Status DowngradeTablesTo3(const Connection& connection) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const StoredSummary stored, ReadSummary(connection));
-  if (!stored.membership.membership.IsPlain()) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("%s: all members run a later release, and the cluster has used features "
-                        "that release 0.1 cannot read",
-                        connection.path()));
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(connection, stored.side, stored.rows));
-  std::string error;
-  const std::optional<kv::Contents> contents = kv::ReadRows(std::move(data.rows), &error);
-  if (!contents.has_value()) {
-    return Damage(connection, error);
-  }
-  LOCKSTEP_RETURN_IF_ERROR(DropTables(connection, StateFormat()));
-  for (const Format::Table& table : StateFormat3().tables) {
-    LOCKSTEP_RETURN_IF_ERROR(connection.Execute(table.sql));
-  }
-
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      Statement insert_key,
-      connection.Prepare("INSERT INTO key_value_a(id, key, value, create_revision, version, "
-                         "checksum) VALUES(?, ?, ?, ?, ?, ?)"));
-  for (const kv::KeyRow& row : contents->keys) {
-    const kv::KeyValue& key_value = row.key_value;
-    const std::uint64_t id = kv::RowIdOf(row.id);
-    const std::uint64_t create_revision = key_value.create_revision.value;
-    insert_key.BindAll(
-        id, key_value.key, key_value.value, create_revision, key_value.version,
-        ChecksumOfKey(id, key_value.key, key_value.value, create_revision, key_value.version));
-    LOCKSTEP_RETURN_IF_ERROR(insert_key.Run());
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      Statement insert_session,
-      connection.Prepare("INSERT INTO session_a(id, content, checksum) VALUES(?, ?, ?)"));
-  for (const kv::SessionRow& row : contents->sessions) {
-    const std::string content = kv::EncodeSessionRow(row);
-    insert_session.BindAll(row.id.value, content, ChecksumOfSession(row.id.value, content));
-    LOCKSTEP_RETURN_IF_ERROR(insert_session.Run());
-  }
-
-  Summary3 summary{.stored = stored,
-                   .rows = {contents->keys.size(), contents->sessions.size()},
-                   .received_rows = {}};
-  summary.stored.side = Side::kA;
-  summary.stored.received = {};
-  return WriteSummary3(connection, summary);
 }
 
 }  // namespace lockstep::storage

@@ -1,5 +1,5 @@
 // Format 3 of state.db, from release 0.1. A starting node migrates it to the current format
-// (storage/state/state_store.h), and a downgrade writes it again (docs/reference/formats.md).
+// (storage/state/state_store.h; docs/reference/formats.md).
 // It differs in having a table for each kind of row:
 //
 //   key_value_a     one row per key
@@ -37,10 +37,6 @@ const Format& StateFormat3();
 
 // Returns a reader of the file's rows. `connection` must outlive the result.
 absl::StatusOr<OlderState> OpenState3(const Connection& connection);
-
-// Converts the current tables to format 3, in the open transaction. Returns FailedPrecondition if the state uses
-// features that release 0.1 cannot read.
-absl::Status DowngradeTablesTo3(const Connection& connection);
 
 }  // namespace lockstep::storage
 

@@ -1,6 +1,5 @@
 #include "storage/migrate/state_format_6.h"
 
-#include <array>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -92,67 +91,6 @@ absl::Status ReadRows6(const Connection& connection, const std::string& vfs,
 }
 
 // Fills side A, block after block.
-class Writer6 {
- public:
-  Writer6(const Connection& connection, const RawFile& file)
-      : file_(file),
-        insert_(connection.Declare(
-            "INSERT INTO placed_a(id, place, bytes, checksum) VALUES(?, ?, ?, ?)")) {}
-
-  absl::Status Append(const RowView& row) {
-    if (content_.size() + kRowHeaderBytes6 + row.content.size() > kBlockBytes ||
-        !MayShareBlock(id_, row.id)) {
-      LOCKSTEP_RETURN_IF_ERROR(Flush());
-    }
-    id_ = content_.empty() ? row.id : id_;
-    std::array<char, kRowHeaderBytes6> header{};
-    PutNumber<4>(row.content.size(), PutNumber<8>(row.id, header.data()));
-    content_.append(header.data(), header.size()).append(row.content);
-    return absl::OkStatus();
-  }
-
-  absl::Status Flush() {
-    if (content_.empty()) {
-      return absl::OkStatus();
-    }
-    insert_.BindAll(StoredBlockId(id_), place_, content_.size(),
-                    ChecksumOfBlock(id_, place_, content_));
-    LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
-    content_.resize((content_.size() + kPlaceBytes - 1) / kPlaceBytes * kPlaceBytes);
-    // SQLite's Unix VFS truncates larger writes.
-    constexpr std::size_t kPieceBytes = std::size_t{1} << 16;
-    for (std::size_t at = 0; at < content_.size(); at += kPieceBytes) {
-      LOCKSTEP_RETURN_IF_ERROR(
-          file_.Write(place_ + at, std::string_view(content_).substr(at, kPieceBytes)));
-    }
-    place_ += content_.size();
-    content_.clear();
-    return absl::OkStatus();
-  }
-
- private:
-  const RawFile& file_;
-  Statement insert_;
-  std::uint64_t id_ = 0;
-  std::uint64_t place_ = 0;
-  std::string content_;
-};
-
-absl::Status CopyRows(const Connection& connection, const StoredSummary& stored,
-                      const RawFile& file) {
-  Writer6 writer(connection, file);
-  RowReader reader(connection, stored.side);
-  reader.Start(0);
-  for (std::uint64_t count = 0;; ++count) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
-    if (!more) {
-      LOCKSTEP_RETURN_IF_ERROR(CheckCount(connection, stored.side, count, stored.rows));
-      return writer.Flush();
-    }
-    LOCKSTEP_RETURN_IF_ERROR(writer.Append(reader.row()));
-  }
-}
-
 }  // namespace
 
 const Format& StateFormat6() {
@@ -177,15 +115,6 @@ absl::StatusOr<OlderState> OpenState6(const Connection& connection, const std::s
   return OlderState{OnSideA(stored), [&connection, vfs, stored](const TakeRow& take) {
                       return ReadRows6(connection, vfs, stored, take);
                     }};
-}
-
-absl::Status DowngradeTablesTo6(const Connection& connection, const std::string& vfs) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const StoredSummary stored, ReadSummary(connection));
-  LOCKSTEP_ASSIGN_OR_RETURN(const RawFile file,
-                            RawFile::Create(connection.path() + kBlocksSuffix, vfs));
-  LOCKSTEP_RETURN_IF_ERROR(ReplaceTables(connection, StateFormat(), StateFormat6(), OnSideA(stored),
-                                         [&] { return CopyRows(connection, stored, file); }));
-  return file.Sync();
 }
 
 }  // namespace lockstep::storage

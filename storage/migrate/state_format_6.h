@@ -26,9 +26,6 @@ const Format& StateFormat6();
 // Returns a reader of the file's rows. `connection` must outlive the result.
 absl::StatusOr<OlderState> OpenState6(const Connection& connection, const std::string& vfs);
 
-// Converts the current tables to format 6, in the open transaction. state.db-blocks is durable on return.
-absl::Status DowngradeTablesTo6(const Connection& connection, const std::string& vfs);
-
 }  // namespace lockstep::storage
 
 #endif  // LOCKSTEP_STORAGE_MIGRATE_STATE_FORMAT_6_H_

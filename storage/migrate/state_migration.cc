@@ -32,12 +32,20 @@ absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std
 absl::StatusOr<StoredSummary> MigrateTables(const Connection& connection, const std::string& vfs,
                                             const Format& format, BlockWriter* rows) {
   LOCKSTEP_ASSIGN_OR_RETURN(const OlderState older, OpenOlderState(connection, vfs, format));
-  const auto copy = [&] {
-    LOCKSTEP_RETURN_IF_ERROR(
-        older.read([rows](const kv::Row& row) { return rows->Append(row.id, row.content); }));
-    return rows->Flush();
-  };
-  LOCKSTEP_RETURN_IF_ERROR(ReplaceTables(connection, format, StateFormat(), older.stored, copy));
+  // The last table, `summary`, has the same name in all formats.
+  const auto& tables = StateFormat().tables;
+  for (auto table = tables.begin(); table != std::prev(tables.end()); ++table) {
+    LOCKSTEP_RETURN_IF_ERROR(connection.Execute(table->sql));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(
+      older.read([rows](const kv::Row& row) { return rows->Append(row.id, row.content); }));
+  LOCKSTEP_RETURN_IF_ERROR(rows->Flush());
+  for (const Format::Table& table : format.tables) {
+    LOCKSTEP_RETURN_IF_ERROR(connection.Execute("DROP TABLE " + table.name));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(connection.Execute(tables.back().sql));
+  LOCKSTEP_ASSIGN_OR_RETURN(Statement insert, connection.Prepare(kInsertSummary));
+  LOCKSTEP_RETURN_IF_ERROR(WriteSummary(older.stored, &insert));
   return older.stored;
 }
 
@@ -46,26 +54,6 @@ StoredSummary OnSideA(StoredSummary stored) {
   stored.received = {};
   stored.received_rows = 0;
   return stored;
-}
-
-// The name of the last table, `summary`, is the same in all formats.
-absl::Status ReplaceTables(const Connection& connection, const Format& from, const Format& to,
-                           const StoredSummary& stored, const std::function<absl::Status()>& copy) {
-  for (auto table = to.tables.begin(); table != std::prev(to.tables.end()); ++table) {
-    LOCKSTEP_RETURN_IF_ERROR(connection.Execute(table->sql));
-  }
-  LOCKSTEP_RETURN_IF_ERROR(copy());
-  LOCKSTEP_RETURN_IF_ERROR(DropTables(connection, from));
-  LOCKSTEP_RETURN_IF_ERROR(connection.Execute(to.tables.back().sql));
-  LOCKSTEP_ASSIGN_OR_RETURN(Statement insert, connection.Prepare(kInsertSummary));
-  return WriteSummary(stored, &insert);
-}
-
-absl::Status DropTables(const Connection& connection, const Format& format) {
-  for (const Format::Table& table : format.tables) {
-    LOCKSTEP_RETURN_IF_ERROR(connection.Execute("DROP TABLE " + table.name));
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace lockstep::storage

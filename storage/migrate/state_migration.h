@@ -35,14 +35,6 @@ absl::StatusOr<StoredSummary> MigrateTables(const Connection& connection, const 
 // Returns `stored` with its data on side A, and without an incoming snapshot.
 StoredSummary OnSideA(StoredSummary stored);
 
-// Replaces the tables of `from` with those of `to`, in the open transaction. Both exist while `copy` runs.
-// REQUIRES: the table `summary` of `to` has the current schema.
-absl::Status ReplaceTables(const Connection& connection, const Format& from, const Format& to,
-                           const StoredSummary& stored, const std::function<absl::Status()>& copy);
-
-// Removes all tables of `format`, in the open transaction.
-absl::Status DropTables(const Connection& connection, const Format& format);
-
 }  // namespace lockstep::storage
 
 #endif  // LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_

@@ -10,12 +10,10 @@ namespace lockstep::storage {
 
 raft::SnapshotPart PackChunk(const kv::Image& image, std::uint64_t offset, bool last) {
   raft::SnapshotPart part = kv::EncodePart(image, offset, last);
-  if (image.membership.membership.rules >= raft::kRulesWithCompressedSnapshots) {
-    std::string frame;
-    Compress(part.data.view(), &frame);
-    if (frame.size() < part.data.size()) {
-      part.data = Bytes::Copy(frame);
-    }
+  std::string frame;
+  Compress(part.data.view(), &frame);
+  if (frame.size() < part.data.size()) {
+    part.data = Bytes::Copy(frame);
   }
   return part;
 }

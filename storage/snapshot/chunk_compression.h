@@ -1,4 +1,4 @@
-// Compresses snapshot chunks for transfer. From cluster version 5 on, a chunk is one Zstandard frame if that makes it
+// Compresses snapshot chunks for transfer. A chunk is one Zstandard frame if that makes it
 // smaller. An uncompressed chunk never starts with Zstandard's magic number.
 
 #ifndef LOCKSTEP_STORAGE_SNAPSHOT_CHUNK_COMPRESSION_H_

@@ -21,7 +21,7 @@
 //     id              INTEGER  primary key: the block's
 //     rows            BLOB     one bit for each row of the block, the lowest first: 1 if it is deleted
 //     checksum        INTEGER  of both
-// Format 7 has neither value files nor values with their own frames. Both are used from cluster version 6 on.
+// Format 7 has neither value files nor values with their own frames.
 
 #ifndef LOCKSTEP_STORAGE_STATE_BLOCK_FORMAT_H_
 #define LOCKSTEP_STORAGE_STATE_BLOCK_FORMAT_H_

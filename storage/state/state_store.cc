@@ -107,7 +107,7 @@ class StateStore::Impl {
   absl::StatusOr<std::unique_ptr<kv::Machine>> ReloadMachine();
   absl::Status MakeDurable();
   absl::Status StartWriting();
-  absl::Status Lower(Release release);
+  absl::Status Lower();
   absl::Status Apply(const kv::Delta& delta);
   absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
                                         std::uint64_t reserve_bytes);
@@ -134,7 +134,7 @@ class StateStore::Impl {
   absl::Status MakeSpaceForWal();
   // Gives the file today's format.
   absl::Status Lift();
-  absl::Status TryLower(const Format& format);
+  absl::Status TryLower();
   absl::StatusOr<MaintenanceResult> TryMaintain(const Maintenance& maintenance);
   // Does one step of returning space to the file system. Returns whether another may free more.
   absl::StatusOr<bool> FreeSpace();
@@ -389,7 +389,7 @@ absl::Status StateStore::Impl::TryStartWriting() {
   if (stored_.received_rows > 0 && stored_.received == raft::ReceivedParts()) {
     LOCKSTEP_RETURN_IF_ERROR(TryForgetParts());
   }
-  // Of format 6: a lift, or a downgrade that was interrupted, leaves it behind.
+  // Of format 6: a lift leaves it behind.
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_blocks, HasContent(path + kBlocksSuffix, vfs_));
   return has_blocks ? RawFile::Delete(path + kBlocksSuffix, vfs_) : absl::OkStatus();
 }
@@ -422,49 +422,25 @@ absl::Status StateStore::Impl::Lift() {
   return writer_->CheckpointWal();
 }
 
-absl::Status StateStore::Impl::Lower(Release release) {
+absl::Status StateStore::Impl::Lower() {
   CORE_ASSERT(loaded_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
-  const Format& format = release == Release::k01   ? StateFormat3()
-                         : release == Release::k02 ? StateFormat6()
-                         : release == Release::k03 ? StateFormat7()
-                         : release == Release::k04 ? StateFormat8()
-                                                   : StateFormat9();
-  if (format_->version <= format.version) {
+  if (format_ != &StateFormat()) {
     return absl::OkStatus();
-  }
-  if (release >= Release::k03 &&
-      stored_.membership.membership.rules > (release == Release::k03   ? raft::kRulesOfRelease03
-                                             : release == Release::k04 ? raft::kRulesOfRelease04
-                                                                       : raft::kRulesOfRelease05)) {
-    return absl::FailedPreconditionError(writer_->path() +
-                                         ": the cluster version is too high for that release");
   }
   written_ = true;
   LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
-  return Remember(TryLower(format));
+  return Remember(TryLower());
 }
 
-absl::Status StateStore::Impl::TryLower(const Format& format) {
+absl::Status StateStore::Impl::TryLower() {
   LOCKSTEP_RETURN_IF_ERROR(writer_->EmptyWal(wal_frames_));
   TransactionStatements statements(*writer_);
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
-  if (has_old_tables()) {
-    ValueFileSet files(*writer_);
-    BlockWriter rows(*writer_, Side::kA, &files);
-    LOCKSTEP_RETURN_IF_ERROR(MigrateTables(*writer_, vfs_, *format_, &rows).status());
-  }
-  const bool has_blocks = &format == &StateFormat6();
-  if (format.version < StateFormat7().version) {
-    LOCKSTEP_RETURN_IF_ERROR(has_blocks ? DowngradeTablesTo6(*writer_, vfs_)
-                                        : DowngradeTablesTo3(*writer_));
-  }
-  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, format, identity_, incarnation_, made_));
+  const Format& previous = *StateFormat().older;  // it has the same tables
+  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, previous, identity_, incarnation_, made_));
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
-  format_ = &format;
-  if (!has_blocks) {
-    LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(writer_->path() + kBlocksSuffix, vfs_));
-  }
+  format_ = &previous;
   return writer_->SetKeepWalOnClose(false);
 }
 
@@ -576,8 +552,7 @@ absl::StatusOr<DefragmentResult> StateStore::Impl::TryDefragment() {
 
 absl::Status StateStore::Impl::RewriteBlocks(const BlockWriter::RewritePlan& plan) {
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
-  if (plan.bytes >= value_file_bytes_min_ &&
-      stored_.membership.membership.rules >= raft::kRulesWithValueFiles) {
+  if (plan.bytes >= value_file_bytes_min_) {
     statements_->files.BeginFile();
   }
   LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Defragment(plan));
@@ -707,8 +682,7 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cl
   const bool has_space = value_bytes <= OptionalWriteBytes(disk_free_bytes_);
   const ValueFileSet::Cleaning cleaning =
       PlanCleaning(has_space ? cleaned_bytes + value_bytes / 2 : 0);
-  if (value_bytes + cleaning.bytes >= value_file_bytes_min_ && has_space &&
-      delta.membership.membership.rules >= raft::kRulesWithValueFiles) {
+  if (value_bytes + cleaning.bytes >= value_file_bytes_min_ && has_space) {
     statements_->files.BeginFile();
   }
   BlockWriter& blocks = statements_->At(stored_.side);
@@ -887,7 +861,7 @@ absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::ReloadMachine() {
 }
 absl::Status StateStore::MakeDurable() { return impl_->MakeDurable(); }
 absl::Status StateStore::StartWriting() { return impl_->StartWriting(); }
-absl::Status StateStore::Lower(Release release) { return impl_->Lower(release); }
+absl::Status StateStore::Lower() { return impl_->Lower(); }
 absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::uint64_t> rows,
                                                           std::size_t loader) {
   return impl_->LoadValues(rows, loader);

@@ -78,8 +78,6 @@ struct StateSpace {
   std::uint64_t dead_bytes = 0;
 };
 
-enum class Release : std::uint8_t { k01, k02, k03, k04, k05 };
-
 // The steps of a start, in this order: Open(); Create() if is_new(), else Load() or
 // LoadMachine(); StartWriting(); then any number of the rest. Nothing before StartWriting() changes
 // an existing state, except SetMade(); that lifts a file of an older format (storage/migrate/state_migration.h),
@@ -136,9 +134,9 @@ class StateStore {
   // REQUIRES: Create(), Load() or LoadMachine() has succeeded.
   absl::Status StartWriting();
 
-  // Gives the file the format of an earlier release, in place of StartWriting(): all or nothing, durable when it
-  // returns. REQUIRES: as there.
-  absl::Status Lower(Release release);
+  // Gives the file the format of the previous release, in place of StartWriting(): all or nothing, durable when it
+  // returns. An older format stays. REQUIRES: as there; that release supports the cluster version.
+  absl::Status Lower();
 
   // Turns the stored state into the one that `delta` leads to. All or nothing; durable when it
   // returns. On an error the store can no longer be used.

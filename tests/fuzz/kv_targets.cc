@@ -85,7 +85,7 @@ void ReadSnapshot(std::string_view bytes) {
 
 std::vector<std::string> SnapshotExamples() {
   std::vector<std::string> examples;
-  for (const std::uint32_t cluster_version : {1U, raft::kRulesWithRows}) {
+  for (const std::uint32_t cluster_version : {1U, raft::kOldestServedVersion}) {
     kv::Image image = SomeMachine().ToImage();
     image.membership = {{1}, raft::MembershipOf({{1}, {2}})};
     image.membership.membership.rules = cluster_version;

@@ -34,8 +34,7 @@ TEST(ClusterCodecTest, WhoJoinsIsToBeAVoterUnlessItSaysOtherwise) {
                                           .priority = 3,
                                           .promote = true,
                                           .replaces = {},
-                                          .rules_known = 1}))
-      << "what the first release says";
+                                          .rules_known = 0}));
   v1::JoinClusterRequest learner = Join();
   learner.set_stay_learner(true);
   EXPECT_FALSE(DecodeChange(learner)->add->promote);

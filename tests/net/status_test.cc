@@ -120,9 +120,6 @@ TEST(EtcdErrorTest, CausesAreTypes) {
   EXPECT_EQ(
       cause(StatusCode::kResourceExhausted, "etcdserver: the answer is too large: ask for less"),
       ErrorCause::kResponseTooLarge);
-  EXPECT_EQ(cause(StatusCode::kInvalidArgument,
-                  "etcdserver: the answer would have 280057300 bytes; one has at most 268435456"),
-            ErrorCause::kResponseTooLarge);
   EXPECT_EQ(cause(StatusCode::kPermissionDenied, "anything"), ErrorCause::kPermissionDenied);
   EXPECT_EQ(cause(StatusCode::kUnauthenticated, "etcdserver: invalid auth token"),
             ErrorCause::kUnauthenticated);

@@ -7,6 +7,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/format/part.h"
 #include "core/kv/machine/machine.h"
+#include "storage/snapshot/chunk_compression.h"
 #include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::storage {
@@ -144,7 +145,7 @@ raft::MembershipAt DrawMembership(Random& random, Index index) {
   raft::Membership membership = raft::MembershipOf({{1}, {2 + random.Below(3)}});
   membership.members.at({1}).incarnation = {random.Next() >> 1};
   membership.members.at({1}).peer_address = DrawBytes(random, random.Below(30));
-  membership.rules = raft::kRulesWithRows;
+  membership.rules = raft::kOldestServedVersion;
   return {index, membership};
 }
 
@@ -159,7 +160,7 @@ kv::Delta StateModel::DrawDelta(Random& random) const {
   delta.summary.digest = random.Next();
   const bool changes = random.Chance(1, 4);
   delta.membership = image_.membership;
-  if (changes || delta.membership.membership.rules < raft::kRulesWithRows) {
+  if (changes || delta.membership.membership.rules < raft::kOldestServedVersion) {
     delta.membership = DrawMembership(random, delta.summary.applied_index);
   }
   const std::uint64_t revisions = random.Below(4);
@@ -213,7 +214,7 @@ kv::Image StateModel::DrawImage(Random& random) {
 
 raft::MembershipAt SomeMembership() {
   raft::MembershipAt membership{{}, raft::MembershipOf({{1}})};
-  membership.membership.rules = raft::kRulesWithRows;
+  membership.membership.rules = raft::kOldestServedVersion;
   return membership;
 }
 
@@ -248,7 +249,7 @@ absl::StatusOr<kv::Image> ReadView(StateStore* store, std::uint64_t view, std::u
       return part.status();
     }
     std::string error;
-    std::optional<kv::Image> rows = kv::DecodePart(*part, &error);
+    std::optional<kv::Image> rows = UnpackChunk(*part, &error);
     if (!rows.has_value()) {
       return absl::InternalError(error);
     }

@@ -15,10 +15,11 @@
 #include "core/kv/codec.h"
 #include "core/kv/command.pb.h"
 #include "core/kv/command/command_view.h"
+#include "core/kv/command/operation_view.h"
 #include "core/kv/format/canonical_reader.h"
 #include "core/kv/format/canonical_writer.h"
+#include "core/kv/migrate/encoded_version.h"
 #include "core/kv/standby/codec.h"
-#include "core/raft/membership.h"
 
 namespace lockstep::kv {
 namespace {
@@ -45,91 +46,6 @@ constexpr unsigned kBodyFields[] = {
     format::Command::kExpireLeasesFieldNumber, format::Command::kStandbyFieldNumber};
 static_assert(std::size(kBodyFields) == std::variant_size_v<Command>);
 
-// Allocates nothing: the view of a range or a nested transaction has only its kind.
-inline OperationView ShallowViewOf(const Operation& operation) {
-  using Kind = OperationView::Kind;
-  if (const auto* get = std::get_if<Get>(&operation)) return {.kind = Kind::kGet, .key = get->key};
-  if (const auto* removal = std::get_if<Delete>(&operation)) {
-    return {.kind = Kind::kDelete, .key = removal->key};
-  }
-  if (const auto* put = std::get_if<Put>(&operation)) {
-    return {.kind = Kind::kPut,
-            .without_previous = put->without_previous,
-            .keeps_value = put->keeps_value,
-            .keeps_lease = put->keeps_lease,
-            .is_compressed = !put->compressed.empty(),
-            .key = put->key,
-            .value = put->compressed.empty() ? put->value : put->compressed,
-            .lease = put->lease};
-  }
-  if (const auto* removal = std::get_if<DeleteRange>(&operation)) {
-    return {.kind = Kind::kDeleteRange,
-            .without_previous = removal->without_previous,
-            .key = removal->keys.key,
-            .end = removal->keys.end};
-  }
-  return {.kind = std::holds_alternative<Range>(operation) ? Kind::kRange : Kind::kNested};
-}
-
-// See TransactionView::is_plain.
-bool IsPlain(const OperationView& operation) {
-  return operation.kind <= OperationView::Kind::kDelete && !operation.keeps_value &&
-         !operation.keeps_lease && operation.lease == LeaseId();
-}
-
-// Each overload returns the lowest cluster version that supports its argument.
-
-std::uint32_t VersionOfBody(const OpenSession& open) { return open.owner.empty() ? 1 : 2; }
-std::uint32_t VersionOfBody(const CloseSession&) { return 2; }
-std::uint32_t VersionOfBody(const Compact& compact) {
-  return compact.advances ? raft::kRulesWithAdvance : raft::kRulesWithHistory;
-}
-std::uint32_t VersionOfBody(const GrantLease&) { return raft::kRulesWithHistory; }
-std::uint32_t VersionOfBody(const RevokeLease&) { return raft::kRulesWithHistory; }
-std::uint32_t VersionOfBody(const RenewLease&) { return raft::kRulesWithHistory; }
-std::uint32_t VersionOfBody(const AuthChange&) { return raft::kRulesWithAuth; }
-std::uint32_t VersionOfBody(const LogIn&) { return raft::kRulesWithAuth; }
-std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
-std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
-std::uint32_t VersionOfBody(const RecordRenewals&) { return raft::kRulesWithRenewalsInMemory; }
-std::uint32_t VersionOfBody(const ExpireLeases&) { return raft::kRulesWithRenewalsInMemory; }
-std::uint32_t VersionOfBody(const StandbyCommand&) { return raft::kRulesWithStandby; }
-
-std::uint32_t VersionOfOperation(const OperationView& operation) {
-  if (operation.is_compressed) return raft::kRulesWithCompressedValues;
-  return !IsPlain(operation) ? raft::kRulesWithHistory : operation.without_previous ? 2 : 1;
-}
-std::uint32_t VersionOfOperation(const Operation& operation) {
-  return VersionOfOperation(ShallowViewOf(operation));
-}
-
-template <class AnyTransact>
-std::uint32_t VersionOfBody(const AnyTransact& transact) {
-  if (transact.invocation.has_value()) return raft::kRulesWithInvocations;
-  const auto& transaction = transact.transaction;
-  std::uint32_t version = 1;
-  for (const auto& condition : transaction.conditions) {
-    const bool is_new = condition.target == Target::kLease || !condition.end.empty();
-    if (is_new) version = raft::kRulesWithHistory;
-  }
-  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
-    for (const auto& operation : *branch)
-      version = std::max(version, VersionOfOperation(operation));
-  }
-  return version;
-}
-
-// Accepts a Command or a CommandView.
-template <class AnyCommand>
-std::uint32_t VersionOfAny(const AnyCommand& command) {
-  return std::visit([](const auto& body) { return VersionOfBody(body); }, command);
-}
-
-template <class AnyCommand>
-std::uint32_t VersionOfEntry(const AnyCommand& command, bool has_credentials) {
-  return std::max(VersionOfAny(command), has_credentials ? raft::kRulesWithAuth : 1);
-}
-
 // Serializes a command. A counting pass computes the length prefix of each submessage.
 template <class Out>
 class CommandWriter {
@@ -139,7 +55,7 @@ class CommandWriter {
   void Write(const Command& command, const Credentials& credentials) {
     using Fields = format::Command;
     const bool has_credentials = credentials.proof != Credentials::Proof::kNone;
-    out_.Number(Fields::kVersionFieldNumber, VersionOfEntry(command, has_credentials));
+    out_.Number(Fields::kVersionFieldNumber, EncodedVersionOf(VersionOf(command), has_credentials));
     std::visit([&](const auto& body) { this->WriteMessage(kBodyFields[command.index()], body); },
                command);
     if (has_credentials) WriteMessage(Fields::kCredentialsFieldNumber, credentials);
@@ -610,7 +526,8 @@ bool Parse(CanonicalReader in, CommandView& command, Credentials& credentials) {
   } else if (credentials.proof != Credentials::Proof::kNone) {
     credentials = {};
   }
-  return is_valid && in.Done() && version == VersionOfEntry(command, credential_bytes.has_value());
+  return is_valid && in.Done() &&
+         version == EncodedVersionOf(VersionOf(command), credential_bytes.has_value());
 }
 
 // ---- Conversions between commands and views
@@ -679,9 +596,6 @@ bool HasPut(const TransactionView& transaction) {
 }
 
 }  // namespace
-
-std::uint32_t VersionOf(const Command& command) { return VersionOfAny(command); }
-std::uint32_t VersionOf(const CommandView& command) { return VersionOfAny(command); }
 
 Bytes EncodeCommand(const Command& command, const Credentials& credentials) {
   ByteCount size;

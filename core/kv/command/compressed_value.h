@@ -20,7 +20,7 @@ inline constexpr std::uint64_t kCompressedBytesMin = 1024;
 void CompressValues(Transaction& transaction, std::uint64_t bytes_min);
 // Sets Put::value from each valid Put::compressed. Returns false if a frame is corrupt.
 bool DecompressValues(Transaction& transaction);
-// Clears Put::compressed, for a cluster version that lacks it.
+// Clears Put::compressed.
 void DropCompressedValues(Transaction& transaction);
 
 struct CompressedValue {

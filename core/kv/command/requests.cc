@@ -41,14 +41,6 @@ Transaction CompareAndSetTransaction(std::string key, std::optional<std::string>
   return transaction;
 }
 
-void FitFirstRelease(Transaction& transaction) {
-  for (auto* branch : {&transaction.then, &transaction.otherwise}) {
-    for (Operation& operation : *branch) {
-      if (auto* put = std::get_if<Put>(&operation)) put->without_previous = false;
-    }
-  }
-}
-
 bool CanWrite(const Transaction& transaction) {
   const auto writes = [](const Operation& operation) {
     const auto* nested = std::get_if<Nested>(&operation);

@@ -21,10 +21,6 @@ Transaction PutIfAbsentTransaction(std::string key, std::string value);
 Transaction CompareAndSetTransaction(std::string key, std::optional<std::string> expected,
                                      std::string value);
 
-// Takes out what members of the first release cannot read. The transaction does the same, and may
-// tell more.
-void FitFirstRelease(Transaction& transaction);
-
 // Whether executing it can change a key, whatever its conditions say. What cannot may be executed
 // again without harm.
 bool CanWrite(const Transaction& transaction);

@@ -1,6 +1,5 @@
 #include "core/kv/codec.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -9,7 +8,7 @@
 
 #include "core/assert.h"
 #include "core/kv/format/digest.h"
-#include "core/kv/format/tables.h"
+#include "core/kv/migrate/encoded_version.h"
 #include "core/kv/snapshot.pb.h"
 
 namespace lockstep::kv {
@@ -21,9 +20,6 @@ constexpr std::size_t kMessageBytesMax = std::numeric_limits<int>::max();
 constexpr std::size_t kIdBytes = 8;
 constexpr std::size_t kLengthBytes = 4;
 constexpr std::size_t kChecksumBytes = 8;
-
-// Of snapshots that tell keys from sessions: the first release reads no others.
-constexpr std::uint32_t kSnapshotVersionOfKinds = 2;
 
 // Types to and from their messages. Taking a message apart moves its strings out of it, and fails
 // on what no message of this version says.
@@ -108,39 +104,8 @@ bool Take(format::OperationResult& in, OperationResult& result) {
   }
 }
 
-void Fill(format::KeyRow& out, const KeyRow& row) {
-  out.set_revision(row.id.revision.value);
-  out.set_sub(row.id.sub);
-  Fill(*out.mutable_key_value(), row.key_value);
-}
-
-bool Take(format::KeyRow& in, KeyRow& row) {
-  if (!in.has_key_value()) return false;
-  row.id = RowId{Revision{in.revision()}, in.sub()};
-  return Take(*in.mutable_key_value(), row.key_value);
-}
-
-// Whether members that know rules below raft::kRulesWithHistory could not read it.
-bool IsNew(const OperationResult& result) {
-  if (result.index() > OperationResult(DeleteResult()).index()) return true;
-  const auto has_lease = [](const std::optional<KeyValue>& key_value) {
-    return key_value.has_value() && key_value->lease != LeaseId();
-  };
-  if (const auto* get = std::get_if<GetResult>(&result)) return has_lease(get->found);
-  if (const auto* put = std::get_if<PutResult>(&result)) return has_lease(put->previous);
-  return has_lease(std::get<DeleteResult>(result).previous);
-}
-
-std::uint32_t VersionOf(const SessionRow& row) {
-  if (!row.user.empty()) return raft::kRulesWithAuth;
-  const bool is_new = std::any_of(row.replies.begin(), row.replies.end(), [](const auto& reply) {
-    return std::any_of(reply.second.results.begin(), reply.second.results.end(), IsNew);
-  });
-  return is_new ? 4 : row.forgotten.empty() && row.owner.empty() ? 1 : 2;
-}
-
 void Fill(format::SessionRow& out, const SessionRow& row) {
-  out.set_version(VersionOf(row));
+  out.set_version(EncodedVersionOf(row));
   out.set_id(row.id.value);
   out.set_time_to_live_ns(row.time_to_live.ns);
   out.set_last_used(row.last_used.value);
@@ -186,43 +151,35 @@ bool Take(format::SessionRow& in, SessionRow& row) {
   row.forgotten.insert(in.forgotten().begin(), in.forgotten().end());
   row.owner = std::move(*in.mutable_owner());
   row.user = std::move(*in.mutable_user());
-  return in.version() == VersionOf(row);
+  return in.version() == EncodedVersionOf(row);
 }
 
 struct Header {
-  std::uint32_t version = kSnapshotVersion;
   Summary summary;
   raft::MembershipAt membership;
-  std::uint64_t keys = 0;      // of version 2
-  std::uint64_t sessions = 0;  // the same
-  std::uint64_t rows = 0;      // of version 3
+  std::uint64_t rows = 0;
 };
 
 void Fill(format::SnapshotHeader& out, const Header& header) {
   const Summary& summary = header.summary;
-  out.set_version(header.version);
+  out.set_version(kSnapshotVersion);
   out.set_applied_index(summary.applied_index.value);
   out.set_applied_term(summary.applied_term.value);
   out.set_time(summary.time.value);
   out.set_revision(summary.revision.value);
   out.set_digest(summary.digest);
-  out.set_keys(header.keys);
-  out.set_sessions(header.sessions);
   out.set_membership_index(header.membership.index.value);
   out.set_membership(raft::EncodeMembership(header.membership.membership));
   out.set_rows(header.rows);
 }
 
 bool Take(const format::SnapshotHeader& in, Header& header) {
-  header.version = in.version();
-  if (header.version != kSnapshotVersion && header.version != kSnapshotVersionOfKinds) return false;
+  if (in.version() != kSnapshotVersion) return false;
   header.summary.applied_index = Index{in.applied_index()};
   header.summary.applied_term = Term{in.applied_term()};
   header.summary.time = ClusterTime{in.time()};
   header.summary.revision = Revision{in.revision()};
   header.summary.digest = in.digest();
-  header.keys = in.keys();
-  header.sessions = in.sessions();
   header.rows = in.rows();
   std::optional<raft::Membership> membership = raft::DecodeMembership(in.membership());
   if (!membership.has_value()) return false;
@@ -287,18 +244,6 @@ bool TakeRecord(std::string_view& bytes, Message& scratch, Value& value) {
   return Parse(record, scratch, value);
 }
 
-template <class Message, class Value>
-bool TakeRecords(std::string_view& bytes, std::uint64_t count, std::vector<Value>& values) {
-  // What is left bounds how many there can be, whatever a damaged header says.
-  if (count > bytes.size() / kLengthBytes) return false;
-  values.reserve(count);
-  Message scratch;
-  for (std::uint64_t i = 0; i < count; ++i) {
-    if (!TakeRecord(bytes, scratch, values.emplace_back())) return false;
-  }
-  return true;
-}
-
 void AppendRows(std::string& out, const Image& image) {
   format::SnapshotHeader scratch;
   AppendRecord(
@@ -319,10 +264,7 @@ void AppendRows(std::string& out, const Image& image) {
 
 bool TakeRows(std::string_view& bytes, const Header& header, std::vector<Row>& rows) {
   // What is left bounds how many there can be, whatever a damaged header says.
-  if (header.keys != 0 || header.sessions != 0 ||
-      header.rows > bytes.size() / (kIdBytes + kLengthBytes)) {
-    return false;
-  }
+  if (header.rows > bytes.size() / (kIdBytes + kLengthBytes)) return false;
   rows.reserve(header.rows);
   for (std::uint64_t i = 0; i < header.rows; ++i) {
     if (bytes.size() < kIdBytes + kLengthBytes) return false;
@@ -336,51 +278,11 @@ bool TakeRows(std::string_view& bytes, const Header& header, std::vector<Row>& r
   return true;
 }
 
-// Version 2.
-void AppendContents(std::string& out, const Image& image) {
-  std::string error;
-  const std::optional<Contents> contents = ReadRows(image.rows, &error);
-  CORE_ASSERT(contents.has_value());
-  format::SnapshotHeader header;
-  AppendRecord(out, header,
-               Header{.version = kSnapshotVersionOfKinds,
-                      .summary = image.summary,
-                      .membership = image.membership,
-                      .keys = contents->keys.size(),
-                      .sessions = contents->sessions.size()});
-  format::KeyRow key_row;
-  for (const KeyRow& row : contents->keys) AppendRecord(out, key_row, row);
-  format::SessionRow session_row;
-  for (const SessionRow& row : contents->sessions) AppendRecord(out, session_row, row);
-}
-
-bool TakeContents(std::string_view& bytes, const Header& header, std::vector<Row>& rows) {
-  Contents contents;
-  if (header.rows != 0 || !TakeRecords<format::KeyRow>(bytes, header.keys, contents.keys) ||
-      !TakeRecords<format::SessionRow>(bytes, header.sessions, contents.sessions)) {
-    return false;
-  }
-  const bool have_ids =
-      std::all_of(contents.keys.begin(), contents.keys.end(),
-                  [](const KeyRow& row) {
-                    return row.id.revision.value <= kRevisionMax && row.id.sub <= kRowSubMax &&
-                           row.key_value.mod_revision == row.id.revision;
-                  }) &&
-      std::all_of(contents.sessions.begin(), contents.sessions.end(),
-                  [](const SessionRow& row) { return row.id.value <= kRowNumberMax; });
-  if (have_ids) rows = ToRows(contents);
-  return have_ids;
-}
-
 }  // namespace
 
 std::string EncodeImage(const Image& image) {
   std::string bytes;
-  if (image.membership.membership.rules >= raft::kRulesWithRows) {
-    AppendRows(bytes, image);
-  } else {
-    AppendContents(bytes, image);
-  }
+  AppendRows(bytes, image);
   const std::uint64_t checksum = ChecksumOf(bytes);
   bytes.append(kChecksumBytes, '\0');
   WriteNumber(bytes, bytes.size() - kChecksumBytes, checksum, kChecksumBytes);
@@ -396,12 +298,8 @@ std::optional<Image> DecodeImage(std::string_view bytes) {
   format::SnapshotHeader scratch;
   Header header;
   if (!TakeRecord(bytes, scratch, header)) return std::nullopt;
-  const bool has_rows = header.version == kSnapshotVersion;
-  if (has_rows != (header.membership.membership.rules >= raft::kRulesWithRows)) return std::nullopt;
   Image image;
-  const bool taken =
-      has_rows ? TakeRows(bytes, header, image.rows) : TakeContents(bytes, header, image.rows);
-  if (!taken || !bytes.empty()) return std::nullopt;
+  if (!TakeRows(bytes, header, image.rows) || !bytes.empty()) return std::nullopt;
   image.summary = header.summary;
   image.membership = std::move(header.membership);
   return image;

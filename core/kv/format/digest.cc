@@ -41,7 +41,7 @@ void AddRevisions(Hasher& hasher, const KeyRowView& row) {
   hasher.Number(row.create_revision.value).Number(row.id.revision.value).Number(row.version);
 }
 
-// The first releases know no leases: without one, the hash is as theirs.
+// Stored digests of keys without a lease do not cover that field.
 void AddLease(Hasher& hasher, LeaseId lease) {
   if (lease != LeaseId()) hasher.Number(lease.value);
 }
@@ -127,7 +127,7 @@ std::uint64_t DigestOf(const KeyRowView& row, std::uint64_t key_and_value_hash) 
 std::uint64_t DigestOf(const HistoryRow& row) {
   Hasher hasher(kHistory);
   hasher.Number(row.compacted.value).Number(row.sweep);
-  if (row.erased_carry != 0) hasher.Number(row.erased_carry);  // else as in release 0.2
+  if (row.erased_carry != 0) hasher.Number(row.erased_carry);  // stored digests do not cover a 0
   if (row.awaits_skip) hasher.Number(0);
   return hasher.Finish();
 }

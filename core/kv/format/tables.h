@@ -6,7 +6,7 @@
 //
 // CARRY  A `sub` beyond 16 bits carries into the revision's bits, and the row's content records by how
 // much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay
-// in the order of changes. This needs the cluster version raft::kRulesWithLargeRevisions.
+// in the order of changes. This needs Rules::has_large_revisions.
 //
 // CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (the progress of compaction, in a single row with
 // the number 1), LeaseContent, those of core/kv/auth/auth_rows.h, and those of core/kv/standby/standby.h.

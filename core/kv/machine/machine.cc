@@ -74,8 +74,9 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   numbered.applied_index = standby->NumberAt(summary.applied_index);
   std::optional<Store> store = Store::FromRows(numbered, next, *contents, error);
   if (!store.has_value()) return std::nullopt;
-  std::optional<Sessions> sessions = Sessions::FromRows(numbered, membership.membership.rules,
-                                                        std::move(contents->sessions), error);
+  const Rules rules = RulesOf(membership.membership.rules);
+  std::optional<Sessions> sessions =
+      Sessions::FromRows(numbered, rules, std::move(contents->sessions), error);
   if (!sessions.has_value()) return std::nullopt;
   std::optional<Auth> auth = Auth::FromRows(numbered, contents->auth, error);
   if (!auth.has_value()) return std::nullopt;
@@ -87,7 +88,8 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   machine.membership_ = std::move(membership);
   machine.membership_digest_ = DigestOf(machine.membership_);
   machine.store_ = *std::move(store);
-  machine.store_.SetRules(machine.rules());
+  machine.rules_ = rules;
+  machine.store_.SetRules(rules);
   machine.sessions_ = *std::move(sessions);
   machine.auth_ = *std::move(auth);
   machine.standby_ = *std::move(standby);
@@ -228,7 +230,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
   if (kind != raft::EntryKind::kCommand) {
     if (kind == raft::EntryKind::kMembership) ApplyMembership(applied_index_, payload);
   } else if (command == nullptr || VersionOf(*command) > rules() ||
-             (credentials.proof != Credentials::Proof::kNone && rules() < raft::kRulesWithAuth)) {
+             (credentials.proof != Credentials::Proof::kNone && !rules_.has_credentials)) {
     result = Reason::kUndecodable;
   } else {
     const Authorizer authorizer = Authorize(credentials);
@@ -255,11 +257,16 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
 void Machine::ApplyMembership(Index index, const Bytes& payload) {
   std::optional<raft::Membership> membership = raft::DecodeMembership(payload.view());
   CORE_ASSERT(membership.has_value());
-  if (membership->rules != rules()) sessions_.SetRules(membership->rules);
-  if (membership->rules >= raft::kRulesWithHistory) store_.KeepHistory();
-  store_.SetRules(membership->rules);
+  if (membership->rules != rules()) SetRules(RulesOf(membership->rules));
+  if (rules_.keeps_history) store_.KeepHistory();
   membership_ = {index, *std::move(membership)};
   membership_digest_ = DigestOf(membership_);
+}
+
+void Machine::SetRules(const Rules& rules) {
+  rules_ = rules;
+  sessions_.SetRules(rules);
+  store_.SetRules(rules);
 }
 
 std::optional<Reason> Machine::Refuses(const CommandView& command, const Credentials& credentials,
@@ -302,7 +309,7 @@ bool Machine::NeedsActiveCluster(const CommandView& command, const Credentials& 
 
 std::optional<ClusterTime> Machine::NextExpiry() {
   std::optional<ClusterTime> first =
-      rules() < raft::kRulesWithRenewalsInMemory ? store_.leases().NextExpiry() : std::nullopt;
+      rules_.expires_leases_by_command ? std::nullopt : store_.leases().NextExpiry();
   for (const std::optional<ClusterTime> next : {sessions_.NextExpiry(), auth_.NextExpiry()}) {
     if (next.has_value() && (!first.has_value() || *next < *first)) first = next;
   }
@@ -429,7 +436,7 @@ CommandResult Machine::Execute(const CloseSession& command) {
 
 // What writes nothing may be executed again: nobody needs to remember what it has read.
 bool Machine::Remembers(const TransactView& command) const {
-  return command.session != SessionId() && (rules() < raft::kRulesWithOwners || CanWrite(command));
+  return command.session != SessionId() && (!rules_.bounds_sessions || CanWrite(command));
 }
 
 Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaited, Work& work) {
@@ -441,7 +448,7 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
   }
   // Only a leader without the state machine accepts such a transaction.
   if (hosted_.IsWrittenBy(command.transaction)) hosted_.Discard();
-  const Store::Mode mode{.may_refuse = rules() >= raft::kRulesWithOwners,
+  const Store::Mode mode{.may_refuse = rules_.bounds_replies,
                          .wants_results = is_awaited || remembered};
   // All members must save the same reply, whatever memory they have.
   work.SetResultBytesMax(

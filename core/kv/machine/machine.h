@@ -19,6 +19,7 @@
 #include "core/kv/command/command_view.h"
 #include "core/kv/machine/hosted_machine.h"
 #include "core/kv/machine/sessions.h"
+#include "core/kv/migrate/rules.h"
 #include "core/kv/mvcc/store.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/work.h"
@@ -32,7 +33,7 @@ namespace lockstep::kv {
 class Machine {
  public:
   // The state before the first entry, of a node that was not told of any other member.
-  Machine() = default;
+  Machine() { SetRules(RulesOf(rules())); }
 
   // Resumes from a checkpoint or an installed snapshot; Image{} is the state before the first
   // entry. Nullopt, with `error` (if given) naming the row and what is wrong with it, if `image`
@@ -126,10 +127,10 @@ class Machine {
   std::uint32_t rules() const { return membership_.membership.rules; }
 
   // The cluster time at which the next session or token ends, unless it is used: the first entry that
-  // is stamped with it, or later, ends it. Below cluster version 7, leases end like that too. Nullopt without any.
+  // is stamped with it, or later, ends it. So do leases, unless Rules::expires_leases_by_command. Nullopt without any.
   std::optional<ClusterTime> NextExpiry();
 
-  // Whether the state fits state.db. Under rules 1 a single reply may be too large for a row: there
+  // Whether the state fits state.db. Without Rules::bounds_sessions a reply may be too large for a row: there
   // can be no checkpoint until its session has ended or has acknowledged it.
   bool CanBeStored() const { return sessions_.CanBeStored(); }
 
@@ -168,10 +169,10 @@ class Machine {
   Task<CommandResult> Execute(const CommandView& command, const Credentials& credentials,
                               std::string_view user, bool is_awaited, Work& work);
   void ApplyMembership(Index index, const Bytes& payload);
+  void SetRules(const Rules& rules);
   // Whether the time of an entry alone lets a lease expire.
   bool ExpiresLeasesAt(ClusterTime time) const {
-    return rules() < raft::kRulesWithRenewalsInMemory &&
-           store_.leases().FirstExpired(time).has_value();
+    return !rules_.expires_leases_by_command && store_.leases().FirstExpired(time).has_value();
   }
   bool MayPause(const CommandView* command, ClusterTime time) const;
   CommandResult Administer(const CommandView& command, const Credentials& credentials);
@@ -198,6 +199,7 @@ class Machine {
   ClusterTime time_;
   raft::MembershipAt membership_;
   std::uint64_t membership_digest_ = 0;
+  Rules rules_;  // of the version in `membership_`
   Store store_;
   HostedMachine hosted_;
   Sessions sessions_;

@@ -14,7 +14,7 @@ namespace lockstep::kv {
 
 void RevokeJwts(AuthRows& auth) {
   constexpr std::uint64_t kChangesMax = 1'000'000'000;
-  // Without the row there never were users, and the data stays readable for releases without them.
+  // Without the row there never were users.
   if (!auth.state.has_value()) return;
   auth.state->revision = std::max(auth.state->revision, auth.state->revision + kChangesMax);
   for (UserRow& user : auth.users) user.password_revision = auth.state->revision;
@@ -43,7 +43,7 @@ Image MakeRecoveredImage(const Image& old, RecoveryTarget target) {
     move(row.key_value.create_revision);
   }
   // Clients may have seen revisions that are lost. A read or watch from there must fail as compacted
-  // instead of returning another history. Data of release 0.1 gets its first history row here.
+  // instead of returning another history. Data without a history gets its first history row here.
   contents->history = HistoryRow{.compacted = target.revision, .sweep = 1};
   // Renewals may be lost too, and no lease may expire before its holder expects it.
   for (LeaseRow& lease : contents->leases) lease.renewed = old.summary.time;

@@ -18,8 +18,6 @@ namespace lockstep::kv {
 inline constexpr std::uint64_t kRevisionsPerSecond = 40'000;
 // What is skipped at least if the clock is of no use. No skip ends below this revision.
 inline constexpr std::uint64_t kRevisionsSkipped = 100'000'000'000;
-// The first cluster version with HistoryRow::awaits_skip.
-inline constexpr std::uint32_t kRulesWithAwaitedSkip = 8;
 
 struct SkipSource {
   Duration unix_time = {};

@@ -64,7 +64,7 @@ const char* Contradiction(const SessionRow& row, const Summary& summary) {
 
 }  // namespace
 
-std::optional<Sessions> Sessions::FromRows(const Summary& summary, std::uint32_t rules,
+std::optional<Sessions> Sessions::FromRows(const Summary& summary, const Rules& rules,
                                            std::vector<SessionRow> rows, std::string* error) {
   Sessions sessions;
   sessions.rules_ = rules;
@@ -101,9 +101,9 @@ std::optional<Sessions> Sessions::FromRows(const Summary& summary, std::uint32_t
   return sessions;
 }
 
-void Sessions::SetRules(std::uint32_t rules) {
+void Sessions::SetRules(const Rules& rules) {
   rules_ = rules;
-  if (rules_ < 2) return;
+  if (!rules_.bounds_sessions) return;
   for (auto& [id, session] : sessions_) {
     for (auto reply = session.replies.begin(); reply != session.replies.end();) {
       const auto next = std::next(reply);
@@ -133,7 +133,7 @@ bool Sessions::Open(SessionId id, const OpenSession& command, ClusterTime now,
                     std::string_view user) {
   CORE_ASSERT(sessions_.empty() || sessions_.rbegin()->first < id);
   CORE_ASSERT(delta_id_ < id);
-  if (rules_ >= 2 && sessions_.size() >= bounds_.sessions_max && now >= no_room_before_)
+  if (rules_.bounds_sessions && sessions_.size() >= bounds_.sessions_max && now >= no_room_before_)
     MakeRoom(now);
   if (sessions_.size() >= bounds_.sessions_max) return false;
   Session& session = sessions_.emplace_hint(sessions_.end(), id, Session())->second;
@@ -192,7 +192,7 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
   if (!remembered) return std::nullopt;
   // Without the first of those that it waits for, a client can acknowledge none of the others,
   // whose replies would keep that one out for ever.
-  const bool is_first = rules_ >= 2 && sequence == session.acknowledged + 1;
+  const bool is_first = rules_.bounds_sessions && sequence == session.acknowledged + 1;
   if (!is_first &&
       (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
        session.reply_bytes >= bounds_.unacknowledged_reply_bytes_max)) {
@@ -207,9 +207,10 @@ void Sessions::Save(SessionId id, std::uint64_t sequence, const TransactionResul
   CORE_ASSERT(found != sessions_.end());
   CORE_ASSERT(sequence > found->second.acknowledged);
   // A reply that is not kept is not even copied: it may have millions of keys.
-  const bool is_kept = rules_ < 2 || (is_complete && SizeOf(reply) <= bounds_.kept_reply_bytes_max);
+  const bool is_kept =
+      !rules_.bounds_sessions || (is_complete && SizeOf(reply) <= bounds_.kept_reply_bytes_max);
   AddReply(id, found->second, sequence, is_kept ? reply : TransactionResult());
-  if (rules_ < 2) return;
+  if (!rules_.bounds_sessions) return;
   if (!is_kept) ForgetReply(id, found->second, found->second.replies.find(sequence));
   ForgetRepliesOfIdleSessions();
 }

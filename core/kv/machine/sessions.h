@@ -21,12 +21,13 @@
 #include <vector>
 
 #include "core/kv/bounds.h"
+#include "core/kv/migrate/rules.h"
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
 
 namespace lockstep::kv {
 
-// A session is stored in one row. Under rules 1 its replies can be larger than a row may be
+// A session is stored in one row. Without Rules::bounds_sessions its replies can be larger than a row may be
 // (SQLite: 1,000,000,000 bytes): it cannot be stored until they are acknowledged or forgotten.
 inline constexpr std::uint64_t kStoredReplyBytesMax = 900'000'000;
 
@@ -40,14 +41,14 @@ class Sessions {
   Sessions& operator=(const Sessions&) = delete;
 
   // Resumes from all sessions of a state with this summary, by id, rising. Nullopt, with `error`
-  // saying why, if they cannot be that. `rules` are those of the state (raft::Membership).
-  static std::optional<Sessions> FromRows(const Summary& summary, std::uint32_t rules,
+  // saying why, if they cannot be that. `rules` are those of the state.
+  static std::optional<Sessions> FromRows(const Summary& summary, const Rules& rules,
                                           std::vector<SessionRow> rows, std::string* error);
 
   void SetBounds(const Bounds& bounds) { bounds_ = bounds; }
 
   // Goes by other rules from now on, and forgets what they do not keep.
-  void SetRules(std::uint32_t rules);
+  void SetRules(const Rules& rules);
 
   // Ends every session whose time has come at `now`.
   void EndExpired(ClusterTime now);
@@ -78,11 +79,11 @@ class Sessions {
   void Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply,
             bool is_complete = true);
   std::uint64_t kept_reply_bytes_max() const {
-    return rules_ < 2 ? UINT64_MAX : bounds_.kept_reply_bytes_max;
+    return rules_.bounds_sessions ? bounds_.kept_reply_bytes_max : UINT64_MAX;
   }
   std::uint64_t reply_bytes() const { return reply_bytes_; }
 
-  // Whether each session fits a row. From rules 2 on they do.
+  // Whether each session fits a row. With Rules::bounds_sessions they do.
   bool CanBeStored() const;
 
   // All sessions, by id, rising.
@@ -131,7 +132,7 @@ class Sessions {
   // What stays of a reply is that there was one.
   void ForgetReply(SessionId id, Session& session,
                    std::map<std::uint64_t, SavedReply>::iterator reply);
-  // Both by rules 2, see the bounds above.
+  // Both only with Rules::bounds_sessions.
   void MakeRoom(ClusterTime now);
   void ForgetRepliesOfIdleSessions();
   // Moves the first expiry to when its session ends as things stand, and returns it.
@@ -139,7 +140,7 @@ class Sessions {
   void MarkChanged(SessionId id, Session& session);
   void End(std::map<SessionId, Session>::iterator session);
 
-  std::uint32_t rules_ = 1;
+  Rules rules_;
   Bounds bounds_;
   std::map<SessionId, Session> sessions_;
   std::set<Expiry> expiries_;         // one for each session

@@ -30,7 +30,7 @@ bool Compare(const T& actual, Comparison comparison, const T& expected) {
 }
 
 // `version` is null for an absent key.
-bool Compare(const Version* version, const ConditionView& condition, std::uint32_t rules) {
+bool Compare(const Version* version, const ConditionView& condition, const Rules& rules) {
   std::uint64_t actual = 0;
   switch (condition.target) {
     case Target::kValue:
@@ -47,7 +47,7 @@ bool Compare(const Version* version, const ConditionView& condition, std::uint32
       break;
     case Target::kLease:
       actual = version == nullptr ? 0 : version->lease().value;
-      if (rules >= raft::kRulesWithSignedLeases) {
+      if (rules.has_signed_leases) {
         return Compare(static_cast<std::int64_t>(actual), condition.comparison,
                        static_cast<std::int64_t>(condition.number));
       }
@@ -93,9 +93,7 @@ RowId Store::Changes::Next() {
 
 Store::Changes Store::BeginChanges() const {
   const RowId first = history_.FirstIdOf(revision_.Next());
-  return {.revision = first.revision,
-          .sub = first.sub,
-          .splits = rules_ < raft::kRulesWithLargeRevisions};
+  return {.revision = first.revision, .sub = first.sub, .splits = !rules_.has_large_revisions};
 }
 
 std::optional<Store> Store::FromRows(const Summary& summary, const NextRow& next,
@@ -183,7 +181,7 @@ Task<bool> Store::Holds(const ConditionView& condition, Work& work) const {
 // Values that are only on disk are loaded and compared some at a time.
 Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const {
   constexpr std::uint64_t kLoadsAtOnce = 4;
-  const std::uint32_t rules = rules_;
+  const Rules rules = rules_;
   bool is_empty = true;
   bool holds = true;
   std::deque<Bytes> loaded;
@@ -263,7 +261,7 @@ bool Store::ReplyAlwaysFits(const TransactionView& transaction) const {
 // Operations see those before them: what they have put and deleted so far is followed, by its size.
 Task<bool> Store::ReplyFits(const TransactionView& transaction, const Path& path,
                             Work& work) const {
-  const bool may_select = rules_ >= raft::kRulesWithSelectedSize;
+  const bool may_select = rules_.counts_selected_keys;
   ReplySize size;
   Path::const_iterator next = path.begin();
   co_await AddReplySize(transaction, next, size, work);
@@ -529,7 +527,7 @@ CommandResult Store::Execute(const Compact& command) {
     if (history_.keeps_history()) {
       history_.Compact(command.revision);
     } else {
-      KeepHistory();  // release 0.2 recovered data of 0.1 without a history, and aborted here
+      KeepHistory();  // a recovery by an old release may have left the state without one
     }
   }
   return Compacted{revision_};

@@ -23,6 +23,7 @@
 #include "core/bytes.h"
 #include "core/kv/command/command_view.h"
 #include "core/kv/format/tables.h"
+#include "core/kv/migrate/rules.h"
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/leases.h"
 #include "core/kv/mvcc/task.h"
@@ -46,8 +47,8 @@ class Store {
   // From now on all revisions can be read, until they are compacted (history.h).
   void KeepHistory() { history_.KeepHistory(revision_); }
 
-  // The cluster version that decides what commands do from now on.
-  void SetRules(std::uint32_t rules) { rules_ = rules; }
+  // What commands do from now on.
+  void SetRules(const Rules& rules) { rules_ = rules; }
   void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
   std::uint64_t reply_bytes_max() const { return reply_bytes_max_; }
   void SetSegmentBytes(std::size_t bytes) { history_.SetSegmentBytes(bytes); }
@@ -145,7 +146,7 @@ class Store {
   struct Changes {
     Revision revision;
     std::uint32_t sub = 0;  // of the next one
-    bool splits = false;    // as below raft::kRulesWithLargeRevisions
+    bool splits = false;    // without Rules::has_large_revisions
     std::uint32_t count = 0;
 
     RowId Next();
@@ -195,7 +196,7 @@ class Store {
   void Delete(const Version& version, const History::HashedKey& at, Changes& changes);
   Task<> End(LeaseId lease, Work& work);
 
-  std::uint32_t rules_ = 1;
+  Rules rules_;
   Revision revision_ = {1};
   std::uint64_t kept_value_bytes_ = 0;
   OperationCounts counts_;

@@ -55,7 +55,7 @@ std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& no
                                                 .credentials = kv::Credentials::Member()});
   const auto* const result = std::get_if<kv::CommandResult>(&reply);
   if (const auto* const issued = std::get_if<kv::TokenIssued>(result)) {
-    const bool is_mixed = node.directory->cluster_version() <= raft::kRulesOfRelease05;
+    const bool is_mixed = node.directory->cluster_version() <= raft::kOldestServedVersion;
     return absl::StrCat(letters, std::string(is_mixed ? kSeparatorOfRelease05 : kSeparator),
                         issued->token.value);
   }

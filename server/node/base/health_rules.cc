@@ -109,8 +109,7 @@ bool IsUnreachable(const v1::StatusResponse& status, const v1::Member& member) {
   }
   const bool is_connected = !member.reached_at().empty();
   if (status.role() != v1::LEADER) {
-    // Release 0.1 does not report its connections.
-    return !is_connected && !status.version().starts_with("0.1.");
+    return !is_connected;
   }
   const std::optional<Duration> silence = SilenceOf(status, member.node_id());
   if (!silence) {

@@ -50,7 +50,7 @@ std::vector<HealthProblem> HealthProblems(const Status& status, bool is_of_other
 // Sets the fields that HealthProblems() reads, except for the members.
 void EncodeHealth(const Status& status, bool is_of_other_cluster, v1::StatusResponse* response);
 
-// Returns the default for members of release 0.2 and earlier, which do not report their election timeout.
+// Returns the default if the status has no election timeout.
 Duration ElectionTimeoutOf(const v1::StatusResponse& status);
 
 // Returns null if the responding node does not know that member.

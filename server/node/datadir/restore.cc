@@ -50,9 +50,8 @@ constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // etcd's limit; fits 
 
 // The contents of an etcd database, except for its keys.
 struct DatabaseInfo : etcd_files::Meta {
-  Revision revision = {1};          // of the last change that is restored
-  Revision last;                    // of the file
-  bool has_large_revision = false;  // a row ID has a carry (core/kv/format/tables.h)
+  Revision revision = {1};  // of the last change that is restored
+  Revision last;            // of the file
   std::map<std::uint64_t, Duration> leases;
   kv::AuthRows auth;
   // The missing leases of existing keys, by the row IDs of the keys.
@@ -144,7 +143,6 @@ class EtcdDatabase {
       if (key_value.key().empty()) {
         return absl::OkStatus();
       }
-      info->has_large_revision |= id.sub > kv::kRowSubMax;
       if (!id.is_delete && (key_value.mod_revision() != static_cast<std::int64_t>(id.revision) ||
                             key_value.create_revision() <= 0 || key_value.version() <= 0 ||
                             static_cast<std::uint64_t>(key_value.version()) > kVersionMax)) {
@@ -314,11 +312,7 @@ absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const
   }
   raft::Membership membership = options.members;
   membership.origin = {raft::ToIdBase(*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)))};
-  // Use the lowest cluster version that supports all of these rows. A leader upgrades it later.
-  membership.rules =
-      std::max({info.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,
-                info.auth == kv::AuthRows() ? 0 : raft::kRulesWithAuth,
-                options.awaits_skip() ? kv::kRulesWithAwaitedSkip : 0});
+  membership.rules = raft::kRulesKnown;
   return membership;
 }
 
@@ -428,7 +422,7 @@ absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
 // Keeps kRestoreStaging itself, so that no node starts without the data. REQUIRES: IsRestoreInterrupted(directory).
 absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
   std::vector<std::string> names = RestoredFileNames();
-  names.push_back(absl::StrCat(kState, storage::kBlocksSuffix));  // of release 0.2
+  names.push_back(absl::StrCat(kState, storage::kBlocksSuffix));  // of an old format
   for (const char* suffix : storage::kSqliteSuffixes) {
     names.push_back(absl::StrCat(kState, suffix));
     names.push_back(absl::StrCat(kLog, suffix));

@@ -32,11 +32,11 @@ class JoinAttempt {
     }
     for (const auto& [id, member] : settings.members) {
       if (id != settings.node_id) {
-        AddMember(member.peer.ToString(), member.client ? member.client->ToString() : "");
+        targets_.push_back({.address = member.peer.ToString()});
       }
     }
     for (const raft::Member& member : known) {
-      AddMember(member.peer_address, ClientAddressIn(member.client_address));
+      targets_.push_back({.address = member.peer_address});
     }
     if (settings.discovery_srv.empty()) {
       // A repair may have lost the member file too, or find it outdated.
@@ -45,7 +45,7 @@ class JoinAttempt {
         failures_.emplace_back(peers.status().message());
       }
       for (const std::string& address : peers.value_or(std::vector<std::string>())) {
-        AddMember(address, "");
+        targets_.push_back({.address = address});
       }
       return;
     }
@@ -106,8 +106,7 @@ class JoinAttempt {
     friend auto operator<=>(const Target&, const Target&) = default;
   };
 
-  // Release 0.1, which has no TLS, accepts the request only on its client port. In etcd mode a client
-  // URL may be that of a TLS proxy.
+  // Whether one transport reaches either port of a member. In etcd mode a client URL may be that of a TLS proxy.
   bool all_plaintext() const {
     return !settings_.peers_use_tls() && !settings_.clients_use_tls() && !settings_.etcd;
   }
@@ -136,13 +135,6 @@ class JoinAttempt {
     targets_.push_back({.address = address, .status_only = !all_plaintext()});
   }
 
-  void AddMember(const std::string& peer, const std::string& client) {
-    targets_.push_back({.address = peer});
-    if (all_plaintext()) {
-      targets_.push_back({.address = client});
-    }
-  }
-
   void Discover(const char* service) {
     const absl::StatusOr<std::vector<std::string>> found =
         transports_.peers->LookUp(service, settings_.discovery_srv, kJoinCallTimeout);
@@ -156,9 +148,6 @@ class JoinAttempt {
   }
 
   void FollowLeader(const v1::StatusResponse& status) {
-    if (all_plaintext()) {
-      targets_.push_front({.address = status.leader_address()});
-    }
     for (const v1::Member& member : status.members()) {
       if (member.node_id() == status.leader_id()) {
         targets_.push_front({.address = member.peer_address()});

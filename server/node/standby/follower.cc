@@ -82,7 +82,7 @@ absl::Status CheckMayBeFenced(const Member& source, const Link& link) {
 absl::Status EnsureOtherClusterId(const Local& local, LocalState* state) {
   if (state->link.reports_origin() ||
       state->link.cluster_id() != local.node().settings->cluster_id().value ||
-      state->cluster_version <= raft::kRulesOfRelease05) {
+      state->cluster_version <= raft::kOldestServedVersion) {
     return absl::OkStatus();
   }
   Link link = state->link;

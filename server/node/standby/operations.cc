@@ -297,13 +297,13 @@ absl::StatusOr<v1::SourceState> Fence(const Local& local, const v1::FenceRequest
   // A request may arrive after its own undo, or after a later one.
   const bool is_late = is_owner && (is_fenced ? fence < last : fence <= last);
   const bool is_free = state.link.urls().empty() && (!is_fenced || is_owner);
-  if (is_late || !is_free || state.cluster_version < raft::kRulesWithStandby) {
+  if (is_late || !is_free || state.cluster_version < raft::kOldestServedVersion) {
     if (request.lift()) {
       return SourceStateOf(state);
     }
     return Refuse(is_late    ? kFenceWasLifted
                   : !is_free ? "the cluster is a standby, replays to etcd, or has another fence"
-                             : "the cluster version is too low for a fence: upgrade all members");
+                             : "the cluster awaits its first leader");
   }
   Link link = NewLink(state.link, {});
   link.set_last_fence(fence);

@@ -81,8 +81,8 @@ template <class Request, class Operation>
 Rpc StandbyService::OperatorRpc(const char* path, Operation operation) {
   const auto serve = [this, operation](const Local& local, const Request& request) -> Response {
     LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
-    if (state.cluster_version < raft::kRulesWithStandby) {
-      return NotReady("the cluster version is too low for a standby: upgrade all members");
+    if (state.cluster_version < raft::kOldestServedVersion) {
+      return NotReady("the cluster awaits its first leader");
     }
     LOCKSTEP_ASSIGN_OR_RETURN(state, local.SettledState());
     LOCKSTEP_RETURN_IF_ERROR(UpdateWorker());

@@ -308,6 +308,7 @@ void Metrics::Count(const Event& event) {
     case Event::Kind::kTransferEnded:
     case Event::Kind::kExpelled:
     case Event::Kind::kOtherCluster:
+    case Event::Kind::kPeerTooOld:
     case Event::Kind::kShortOfSpace:
     case Event::Kind::kHasSpace:
       break;

@@ -100,6 +100,9 @@ void NodeObserver::LogEvent(const Event& event) {
     case Event::Kind::kOtherCluster:
       log_->Write(LogLevel::kWarning, "other-cluster", {peer, reason});
       break;
+    case Event::Kind::kPeerTooOld:
+      log_->Write(LogLevel::kWarning, "member-outdated", {peer, reason});
+      break;
     case Event::Kind::kShortOfSpace:
       log_->Write(LogLevel::kWarning, "no-space", {reason});
       break;

@@ -138,8 +138,8 @@ bool PeerSecrets::Merge(std::string_view text) {
 // A new cluster has a lower version until it elects a leader, and is protected from their start.
 bool PeerSecrets::are_required() const {
   const std::uint32_t version = cluster_version_;
-  return version > raft::kRulesOfRelease05 ||
-         (version < raft::kRulesOfRelease05 && !has_met_older_release_);
+  return version > raft::kOldestServedVersion ||
+         (version < raft::kOldestServedVersion && !has_met_older_release_);
 }
 
 net::CallResult ProvingTransport::Call(const std::string& address, std::string_view method,

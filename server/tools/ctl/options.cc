@@ -19,7 +19,6 @@
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/default_endpoint.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/job/program.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {
@@ -124,8 +123,7 @@ void AddGlobalFlags(CLI::App& app, GlobalFlags* arguments) {
   app.add_option("--cert", arguments->tls.cert_file, "Client certificate (PEM) for mutual TLS.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_CERT");
-  app.add_option("--key", arguments->tls.key_file,
-                 "Private key (PEM) of --cert. LOCKSTEP_KEY is used if LOCKSTEP_TLS_KEY is unset.")
+  app.add_option("--key", arguments->tls.key_file, "Private key (PEM) of --cert.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_TLS_KEY");
   app.add_flag("--insecure-skip-tls-verify", arguments->tls.takes_any_certificate,
@@ -295,9 +293,6 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   if (parsed.version) {
     invocation.print = DescribeVersion("lockstepctl");
     return invocation;
-  }
-  if (app.count("--key") == 0) {
-    parsed.tls.key_file = TlsKeyOfKeyVariable();
   }
   absl::StatusOr<std::unique_ptr<Command>> command = commands.TakeSelected(app);
   invocation.context.json = parsed.json;

@@ -119,15 +119,13 @@ void Hash(ApiStep& step, const pb::HashRequest&, pb::HashResponse& response) {
 void HashKV(ApiStep& step, const pb::HashKVRequest& request, pb::HashKVResponse& response) {
   response.set_hash_revision(HashAt(step, request.revision(), response));
   step.AllowLaterHeader(response);
-  // Compactions go on during the call. Without a history, only the current revision is left.
-  const bool has_history = step.before.cluster_version() >= raft::kRulesWithHistory;
+  // Compactions go on during the call.
   const auto reported = [](Revision compacted) {
     return compacted.value <= 1 ? -1 : static_cast<std::int64_t>(compacted.value);
   };
-  response.set_compact_revision(has_history ? std::clamp(step.Observed(response).compact_revision(),
-                                                         reported(step.before.compacted()),
-                                                         reported(step.store().compacted()))
-                                            : reported(step.before.revision));
+  response.set_compact_revision(std::clamp(step.Observed(response).compact_revision(),
+                                           reported(step.before.compacted()),
+                                           reported(step.store().compacted())));
 }
 
 void Downgrade(ApiStep& step, const pb::DowngradeRequest& request,

@@ -56,10 +56,6 @@ void LeaseKeepAlive(ApiStep& step, const pb::LeaseKeepAliveRequest& request,
   step.AllowLaterHeader(response);
   response.set_id(request.id());
   const std::optional<ModelStore::Lease> lease = step.before.Lease(request.id());
-  if (!step.before.RenewsInMemory()) {
-    response.set_ttl(lease.has_value() ? ExpectStarted(step, request.id()) : 0);
-    return;
-  }
   // sim/check/kv/leases.cc checks the effect. As in etcd, the header has the member's own revision.
   response.set_ttl(lease.has_value() ? lease->time_to_live.ns / kSecondNs : 0);
   const auto oldest =
@@ -76,10 +72,7 @@ void LeaseTimeToLive(ApiStep& step, const pb::LeaseTimeToLiveRequest& request,
   if (const std::optional<ModelStore::Lease> lease = step.after.Lease(request.id())) {
     // The member adds the time since its last entry, which sim/check/kv/reads.cc checks.
     // sim/check/kv/leases.cc checks the renewals in memory.
-    const auto left =
-        step.after.RenewsInMemory()
-            ? lease->time_to_live.ns
-            : static_cast<std::int64_t>(ModelStore::ExpiryOf(*lease).value - step.after.time.value);
+    const std::int64_t left = lease->time_to_live.ns;
     response.set_ttl(std::clamp<std::int64_t>(step.Observed(response).ttl(), 0, left / kSecondNs));
     response.set_grantedttl(lease->time_to_live.ns / kSecondNs);
     for (const std::string& key : step.after.KeysOf(request.keys() ? request.id() : 0)) {
@@ -100,10 +93,9 @@ void LeaseLeases(ApiStep& step, const pb::LeaseLeasesRequest&, pb::LeaseLeasesRe
     RequireAccess(step, Need::kRead, static_cast<std::int64_t>(id.value));
     response.add_leases()->set_id(static_cast<std::int64_t>(id.value));
   }
-  // The log does not determine the order then. sim/check/kv/reads.cc checks it.
+  // The log does not determine the order. sim/check/kv/reads.cc checks it.
   const auto id_of = [](const pb::LeaseStatus& lease) { return lease.id(); };
   if (const auto& observed = step.Observed(response).leases();
-      step.after.RenewsInMemory() &&
       std::ranges::is_permutation(observed, response.leases(), {}, id_of, id_of)) {
     *response.mutable_leases() = observed;
   }

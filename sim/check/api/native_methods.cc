@@ -106,9 +106,7 @@ pb::RequestOp ToEtcd(ApiStep& step, const v1::Operation& operation) {
   } else if (operation.has_put()) {
     request.mutable_request_put()->set_key(operation.put().key());
     request.mutable_request_put()->set_value(operation.put().value());
-    // A member at cluster version 1 ignores `without_previous`.
-    request.mutable_request_put()->set_prev_kv(!operation.put().without_previous() ||
-                                               step.before.cluster_version() == 1);
+    request.mutable_request_put()->set_prev_kv(!operation.put().without_previous());
   } else {
     RequireValid(step, operation.has_delete_());
     request.mutable_request_delete_range()->set_key(operation.delete_().key());

@@ -20,11 +20,7 @@ const ModelAuth& ApiState::auth() const {
 }
 
 std::optional<ModelStore::Lease> ApiState::Lease(std::int64_t id) const {
-  const std::optional<ModelStore::Lease> lease =
-      reference.LeaseAt({static_cast<std::uint64_t>(id)}, index);
-  return lease.has_value() && (RenewsInMemory() || ModelStore::ExpiryOf(*lease) > time)
-             ? lease
-             : std::nullopt;
+  return reference.LeaseAt({static_cast<std::uint64_t>(id)}, index);
 }
 
 std::vector<std::string> ApiState::KeysOf(std::int64_t lease) const {
@@ -97,9 +93,7 @@ void ApiStep::RequireNoAlarm(const kv::Command& command) {
 void ApiStep::RequireReadable(std::int64_t revision) {
   const Revision wanted{static_cast<std::uint64_t>(revision)};
   Require(wanted <= before.revision, ApiError::kFutureRevision);
-  Require(wanted == before.revision ||
-              (before.cluster_version() >= raft::kRulesWithHistory && wanted >= before.compacted()),
-          ApiError::kCompacted);
+  Require(wanted == before.revision || wanted >= before.compacted(), ApiError::kCompacted);
   if (ok() && !store().CanRead(wanted)) {
     Allow(ApiError::kCompacted);  // a compaction may overtake a read that pauses
   }

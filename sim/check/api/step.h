@@ -21,13 +21,11 @@ namespace pb = etcdserverpb;
 // The replicated data between two commands.
 struct ApiState {
   static ApiState After(const Reference& reference, Index index);
-  // Returns the state in which the entry's command runs, after the leases that the entry lets expire.
+  // Returns the state in which the entry's command runs.
   static ApiState Before(const Reference& reference, Index index);
 
   const ModelAuth& auth() const;
   Revision compacted() const { return reference.ScalarsAt(index).compacted; }
-  std::uint32_t cluster_version() const { return reference.ScalarsAt(index).cluster_version; }
-  bool RenewsInMemory() const { return cluster_version() >= raft::kRulesWithRenewalsInMemory; }
   std::optional<ModelStore::Lease> Lease(std::int64_t id) const;
   std::vector<std::string> KeysOf(std::int64_t lease) const;
 

@@ -130,8 +130,7 @@ bool Satisfies(const Value& actual, pb::Compare::CompareResult result, const Val
   }
 }
 
-bool Satisfies(const mvccpb::KeyValue& key, const pb::Compare& compare,
-               std::uint32_t cluster_version) {
+bool Satisfies(const mvccpb::KeyValue& key, const pb::Compare& compare) {
   switch (compare.target()) {
     case pb::Compare::VERSION:
       return Satisfies(key.version(), compare.result(), compare.version());
@@ -142,10 +141,7 @@ bool Satisfies(const mvccpb::KeyValue& key, const pb::Compare& compare,
     case pb::Compare::VALUE:
       return Satisfies(key.value(), compare.result(), compare.value());
     case pb::Compare::LEASE:
-      return cluster_version >= raft::kRulesWithSignedLeases
-                 ? Satisfies(key.lease(), compare.result(), compare.lease())
-                 : Satisfies(static_cast<std::uint64_t>(key.lease()), compare.result(),
-                             static_cast<std::uint64_t>(compare.lease()));
+      return Satisfies(key.lease(), compare.result(), compare.lease());
     default:
       return Satisfies(0, compare.result(), 0);
   }
@@ -205,12 +201,10 @@ class Executor {
     std::vector<kv::KeyValue> keys =
         KeysAt(store_, {compare.key(), compare.range_end()}, revision_);
     if (keys.empty()) {
-      return compare.target() != pb::Compare::VALUE &&
-             Satisfies(mvccpb::KeyValue(), compare, step_.before.cluster_version());
+      return compare.target() != pb::Compare::VALUE && Satisfies(mvccpb::KeyValue(), compare);
     }
-    return std::ranges::all_of(keys, [&](const kv::KeyValue& key) {
-      return Satisfies(ToProto(key), compare, step_.before.cluster_version());
-    });
+    return std::ranges::all_of(
+        keys, [&](const kv::KeyValue& key) { return Satisfies(ToProto(key), compare); });
   }
 
   // Includes the transaction's changes so far.

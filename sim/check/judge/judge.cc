@@ -265,12 +265,7 @@ void Judge::CheckCommit(Node& node, const raft::View& view, Index before, bool l
     probes_.Count(Probe::kLeaseExpired);
   }
   if (clocks_.LeasesHold()) {
-    for (const Duration delay : lease_ends_.Committed(reference(), canonical_, clocks_)) {
-      probes_.Count(delay <= Milliseconds(10)    ? Probe::kLeaseEndedWithin10Ms
-                    : delay <= Milliseconds(100) ? Probe::kLeaseEndedWithin100Ms
-                    : delay <= Seconds(1)        ? Probe::kLeaseEndedWithinASecond
-                                                 : Probe::kLeaseEndedLater);
-    }
+    lease_ends_.Committed(reference(), canonical_, clocks_);
   } else {
     lease_ends_.Skip(reference());
   }

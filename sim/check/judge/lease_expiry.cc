@@ -1,7 +1,7 @@
 #include "sim/check/judge/lease_expiry.h"
 
-#include <algorithm>
 #include <string>
+#include <vector>
 
 #include "sim/base/fail.h"
 #include "sim/trace/describe.h"
@@ -23,22 +23,8 @@ std::optional<SimTime> LeaseExpiryChecker::WrittenAt(Index index, const Canonica
   return found == written_.end() ? std::nullopt : std::optional(found->second);
 }
 
-Duration LeaseExpiryChecker::TimeLed(Index first, Index last, const CanonicalLog& log) const {
-  Duration led;
-  for (Index index = first; index < last; index = index.Next()) {
-    const std::optional<SimTime> from = WrittenAt(index, log);
-    const std::optional<SimTime> to = WrittenAt(index.Next(), log);
-    if (from.has_value() && to.has_value() && log.TermAt(index) == log.TermAt(index.Next())) {
-      led = led + (*to - *from);
-    }
-  }
-  return led;
-}
-
-std::vector<Duration> LeaseExpiryChecker::Committed(const Reference& reference,
-                                                    const CanonicalLog& log,
-                                                    const ClockBounds& clocks) {
-  std::vector<Duration> delays;
+void LeaseExpiryChecker::Committed(const Reference& reference, const CanonicalLog& log,
+                                   const ClockBounds& clocks) {
   const std::int64_t drift_ppm = clocks.drift_ppm();
   for (; checked_ < reference.expiries().size(); ++checked_) {
     const Reference::Expiry& expiry = reference.expiries()[checked_];
@@ -59,24 +45,7 @@ std::vector<Duration> LeaseExpiryChecker::Committed(const Reference& reference,
                           MillisecondsText(ttl),
                       evidence);
     }
-    if (reference.ScalarsAt(expiry.by.Previous()).cluster_version >=
-        raft::kRulesWithRenewalsInMemory) {
-      continue;
-    }
-    if (clocks.TimeGoesOn()) {
-      delays.push_back(std::max(lived, ttl) - ttl);
-    }
-    // The lease has survived the previous entry.
-    const Duration overdue = TimeLed(expiry.lease.entry, expiry.by.Previous(), log);
-    if (clocks.TimeGoesOn() && overdue - DriftMax(overdue, drift_ppm) > ttl) {
-      throw Violation("lease-expiry",
-                      LeaseName(expiry.id) + " has a TTL of " + MillisecondsText(ttl) +
-                          ", but outlived its grant or last renewal by " +
-                          MillisecondsText(overdue) + " in which there was a leader",
-                      evidence);
-    }
   }
-  return delays;
 }
 
 }  // namespace lockstep::sim

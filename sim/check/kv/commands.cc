@@ -65,8 +65,7 @@ class CommandChecker : public Checker {
         judge_.HasSeenAlteredData()) {
       return;
     }
-    if (std::holds_alternative<kv::RenewLease>(command.mapped()) &&
-        judge_.committed_membership().rules >= raft::kRulesWithRenewalsInMemory) {
+    if (std::holds_alternative<kv::RenewLease>(command.mapped())) {
       return;  // it has no entry, so leases.cc checks it
     }
     const auto* const done = std::get_if<kv::TransactionResult>(result);

@@ -129,13 +129,12 @@ class DigestChecker : public Checker {
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
     if (std::holds_alternative<raft::AppendEntriesReply>(message.body) && idle_.has_lasted &&
-        idle_.at == node.replica().machine().applied_index() && message.state.index < idle_.at &&
-        !node.RunsFirstRelease()) {
+        idle_.at == node.replica().machine().applied_index() && message.state.index < idle_.at) {
       Fail("replica-digest", node, "reported the digest of index ", message.state.index,
            ", but has been idle at index ", idle_.at, " for an election timeout");
     }
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
-    if (append == nullptr || node.RunsFirstRelease() || node.has_foreign_identity()) {
+    if (append == nullptr || node.has_foreign_identity()) {
       return;
     }
     if (!judge_.HasSeenAlteredData() && !judge_.promises_are_void()) {

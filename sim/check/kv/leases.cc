@@ -74,6 +74,7 @@ class PromiseChecker : public Checker {
       if (const auto promise = promises_.find(expiry.id); promise != promises_.end()) {
         CheckExpiry(promise->second, expiry);
       }
+      CountDelay(expiry);
     }
   }
 
@@ -92,12 +93,7 @@ class PromiseChecker : public Checker {
     }
     const auto& history = reference().lease_history().at(lease);
     return std::all_of(history.upper_bound(first), history.upper_bound(last),
-                       [this](const auto& each) {
-                         // Below cluster version 7, one entry may let a lease expire and grant its ID again.
-                         return each.second.has_value() &&
-                                !std::holds_alternative<kv::LeaseGranted>(
-                                    reference().ResultAt(each.first).value_or(kv::CommandResult()));
-                       });
+                       [](const auto& each) { return each.second.has_value(); });
   }
 
   // `renewed` is null if the lease was not found.
@@ -136,6 +132,23 @@ class PromiseChecker : public Checker {
         CheckExpiry(call, *each);
       }
     }
+  }
+
+  // Counts by how much the lease has outlived its TTL, since its grant or the last keep-alive that succeeded.
+  void CountDelay(const Reference::Expiry& expiry) const {
+    std::optional<SimTime> renewed = judge_.WrittenAt(expiry.lease.entry);
+    const std::optional<SimTime> expired = judge_.WrittenAt(expiry.by);
+    if (!renewed || !expired || !judge_.clocks().LeasesHold() || !judge_.clocks().TimeGoesOn()) {
+      return;
+    }
+    if (const auto promise = promises_.find(expiry.id); promise != promises_.end()) {
+      renewed = std::max(*renewed, promise->second.arrived);
+    }
+    const Duration delay = (*expired - *renewed) - expiry.lease.time_to_live;
+    context_.probes.Count(delay <= Milliseconds(10)    ? Probe::kLeaseEndedWithin10Ms
+                          : delay <= Milliseconds(100) ? Probe::kLeaseEndedWithin100Ms
+                          : delay <= Seconds(1)        ? Probe::kLeaseEndedWithinASecond
+                                                       : Probe::kLeaseEndedLater);
   }
 
   void CheckExpiry(const Call& promise, const Reference::Expiry& expiry) const {
@@ -309,7 +322,7 @@ class LatenessChecker : public Checker {
         before < elected_ + rest || !judge_.clocks().LeasesHold() ||
         !judge_.clocks().TimeGoesOn() || judge_.promises_are_void() ||
         judge_.HasSeenAlteredData() || !HasReference(node) || raft.is_transferring() ||
-        node.replica().machine().rules() < raft::kRulesWithRenewalsInMemory ||
+        node.replica().machine().rules() < raft::kOldestServedVersion ||
         raft.log().TermAt(node.replica().machine().applied_index()) != term_) {
       overdue_since_ = SimTime::Never();
       return;
@@ -448,7 +461,7 @@ class LeaseWriteChecker : public Checker {
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     const raft::Node& raft = RaftOf(node);
     if (!effects.write || raft.role() != Role::kLeader || !HasReference(node) ||
-        node.replica().machine().rules() < raft::kRulesWithRenewalsInMemory ||
+        node.replica().machine().rules() < raft::kOldestServedVersion ||
         reference().store().leases().empty() || judge_.promises_are_void()) {
       return;
     }

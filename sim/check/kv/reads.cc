@@ -287,10 +287,9 @@ class ReadChecker : public Checker {
                  ", but did not return the requested leases of its state, sorted by expiry");
     }
     if (!read.query.has_value() &&
-        transaction !=
-            (read.transaction.has_value()
-                 ? reference().store().Select(*read.transaction, revision, machine.rules())
-                 : kv::TransactionResult())) {
+        transaction != (read.transaction.has_value()
+                            ? reference().store().Select(*read.transaction, revision)
+                            : kv::TransactionResult())) {
       FailResult(node, result,
                  ", but its transaction result differs from that of the committed state");
     }

@@ -21,11 +21,7 @@ std::uint64_t ClockReadingMax(std::int64_t span_ns, std::int64_t drift_ppm) {
   return static_cast<std::uint64_t>(span_ns + (span_ns / kMillion + 1) * drift_ppm);
 }
 
-bool RenewsInMemory(const kv::Machine& machine) {
-  return machine.rules() >= raft::kRulesWithRenewalsInMemory;
-}
-
-// Returns the cluster time from the last applied entry until the next session, lease or token expires. Returns zero
+// Returns the cluster time from the last applied entry until the next session or token expires. Returns zero
 // while compacted history is being deleted, which needs entries continuously.
 Duration TimeToNextExpiry(const kv::Machine& machine) {
   if (machine.store().history().is_sweeping()) {
@@ -34,11 +30,6 @@ Duration TimeToNextExpiry(const kv::Machine& machine) {
   Duration left = kNoExpiry;
   for (const kv::SessionInfo& session : machine.ListSessions()) {
     left = std::min(left, Duration{session.time_to_live.ns - session.idle.ns});
-  }
-  for (const kv::LeaseInfo& lease :
-       RenewsInMemory(machine) ? std::vector<kv::LeaseInfo>() : machine.ListLeases()) {
-    left = std::min(left, Duration{static_cast<std::int64_t>(lease.ends.value) -
-                                   static_cast<std::int64_t>(machine.time().value)});
   }
   if (const std::optional<ClusterTime> token = machine.auth().NextExpiry()) {
     left = std::min(left, Duration{static_cast<std::int64_t>(token->value - machine.time().value)});
@@ -54,8 +45,7 @@ Duration SilenceMax(const SimNode& node) {
     return kNoExpiry;
   }
   const Duration window = node.config().bounds.renewal_window;
-  return std::max(Seconds(1), RenewsInMemory(machine) ? std::min(window, TimeToNextExpiry(machine))
-                                                      : Duration());
+  return std::max(Seconds(1), std::min(window, TimeToNextExpiry(machine)));
 }
 
 // Whether the entry is the empty command with which a leader advances the cluster time.
@@ -143,9 +133,7 @@ class ClusterTimeChecker : public Checker {
       return kNoExpiry;
     }
     const Duration interval =
-        RenewsInMemory(node.replica().machine())
-            ? std::min(node.config().bounds.renewal_window, (RaftOf(node).now() - applied_own_) / 2)
-            : Duration();
+        std::min(node.config().bounds.renewal_window, (RaftOf(node).now() - applied_own_) / 2);
     return std::max(interval, Seconds(1)) / 2;
   }
 

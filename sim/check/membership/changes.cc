@@ -72,7 +72,7 @@ std::optional<Membership> RequestedMembership(const Membership& from,
                               ? peer_address.empty()
                               : raft::FindIncarnation(to, incarnation) != NodeId();
     if (is_known || (replaces != NodeId() && replaced == nullptr) || rules_known < to.rules ||
-        (rules_known < raft::kRulesWithOrigin && !to.IsPlain()) ||
+        rules_known < raft::kOldestServedVersion ||
         (origin != Origin() && to.origin != Origin() && origin != to.origin)) {
       return std::nullopt;
     }

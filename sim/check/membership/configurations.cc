@@ -170,8 +170,8 @@ class BootstrapDecisionChecker : public Checker {
   bool is_over_ = false;  // the first decision was checked, or a machine has lost its state
 };
 
-// In a cluster without members of older releases, the first leader writes the newest cluster version before any
-// command, and within an election timeout, even if members are down. A restored cluster may serve at an older one.
+// In a cluster without members of the previous release, the first leader writes the newest cluster version before any
+// command, and within an election timeout, even if members are down.
 class VersionChecker : public Checker {
  public:
   using Checker::Checker;
@@ -182,7 +182,7 @@ class VersionChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const std::uint32_t version = raft.membership().membership.rules;
     if (raft.role() != Role::kLeader || version == raft::kRulesKnown ||
-        context_.settings.upgrade != 0 || !HasReference(node) || judge_.is_restored()) {
+        context_.settings.upgrade != 0 || !HasReference(node)) {
       return;
     }
     since_ = std::exchange(led_, raft.current_term()) == raft.current_term() ? since_ : raft.now();

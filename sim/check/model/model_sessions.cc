@@ -50,25 +50,6 @@ std::uint64_t BytesOf(const kv::TransactionResult& reply) {
 
 }  // namespace
 
-void ModelSessions::SetClusterVersion(std::uint32_t cluster_version) {
-  cluster_version_ = cluster_version;
-  if (cluster_version_ < 2) {
-    return;
-  }
-  for (auto& [id, session] : sessions_) {
-    std::vector<std::uint64_t> large;
-    for (const auto& [sequence, reply] : session.replies) {
-      if (BytesOf(reply) > bounds_.kept_reply_bytes_max) {
-        large.push_back(sequence);
-      }
-    }
-    for (const std::uint64_t sequence : large) {
-      EvictReply(session, sequence);
-    }
-  }
-  EvictIdleReplies();
-}
-
 void ModelSessions::Advance(ClusterTime now) {
   now_ = now.value;
   std::erase_if(sessions_, [this](const auto& each) {
@@ -77,7 +58,7 @@ void ModelSessions::Advance(ClusterTime now) {
 }
 
 kv::CommandResult ModelSessions::Open(SessionId id, const kv::OpenSession& command) {
-  if (cluster_version_ >= 2 && sessions_.size() >= bounds_.sessions_max) {
+  if (sessions_.size() >= bounds_.sessions_max) {
     EvictSessions();
   }
   if (sessions_.size() >= bounds_.sessions_max) {
@@ -114,8 +95,8 @@ std::optional<kv::CommandResult> ModelSessions::Admit(const kv::Transact& comman
     return Reason::kReplyForgotten;
   }
   // The oldest unacknowledged command is never refused, because its reply lets the client free the others.
-  const bool oldest = command.sequence == session.acknowledged + 1 && cluster_version_ > 1;
-  if (IsKept(command) && !oldest &&
+  const bool oldest = command.sequence == session.acknowledged + 1;
+  if (kv::CanWrite(command) && !oldest &&
       (session.replies.size() + session.evicted.size() >= bounds_.unacknowledged_replies_max ||
        session.bytes >= bounds_.unacknowledged_reply_bytes_max)) {
     return Reason::kTooManyUnacknowledged;
@@ -124,16 +105,13 @@ std::optional<kv::CommandResult> ModelSessions::Admit(const kv::Transact& comman
 }
 
 void ModelSessions::Keep(const kv::Transact& command, const kv::TransactionResult& result) {
-  if (!IsKept(command)) {
-    return;
+  if (!kv::CanWrite(command)) {
+    return;  // it may be executed again
   }
   const std::uint64_t bytes = BytesOf(result);
   Session& session = sessions_.at(command.session);
   session.replies.emplace(command.sequence, result);
   session.bytes += bytes;
-  if (cluster_version_ < 2) {
-    return;
-  }
   if (bytes > bounds_.kept_reply_bytes_max) {
     EvictReply(session, command.sequence);
   }
@@ -148,11 +126,6 @@ std::vector<kv::SessionInfo> ModelSessions::List() const {
                     session.replies.size(), session.bytes});
   }
   return list;
-}
-
-// A read-only command may be executed again.
-bool ModelSessions::IsKept(const kv::Transact& command) const {
-  return cluster_version_ < 2 || kv::CanWrite(command);
 }
 
 void ModelSessions::Acknowledge(Session& session, std::uint64_t acknowledged) {

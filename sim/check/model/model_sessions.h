@@ -21,8 +21,6 @@ class ModelSessions {
  public:
   void SetBounds(const kv::Bounds& bounds) { bounds_ = bounds; }
 
-  void SetClusterVersion(std::uint32_t cluster_version);
-
   // Advances to the time of the next entry, and expires sessions.
   void Advance(ClusterTime now);
 
@@ -51,14 +49,12 @@ class ModelSessions {
     std::set<std::uint64_t> evicted;  // executed sequences whose reply was dropped
   };
 
-  bool IsKept(const kv::Transact& command) const;
   void Acknowledge(Session& session, std::uint64_t acknowledged);
   void EvictReply(Session& session, std::uint64_t sequence);
   void EvictIdleReplies();
   void EvictSessions();
 
   kv::Bounds bounds_;
-  std::uint32_t cluster_version_ = 1;
   std::uint64_t now_ = 0;
   std::map<SessionId, Session> sessions_;
   std::uint64_t replays_ = 0;

@@ -195,8 +195,7 @@ std::uint64_t ModelStore::NumberOf(const std::optional<KeyValue>& found, Target 
   return target == Target::kLease ? found->lease.value : found->mod_revision.value;
 }
 
-bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
-                       std::uint32_t cluster_version) {
+bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyValue>& found) {
   int order = 0;
   if (condition.target == Target::kValue) {
     if (!found.has_value()) {
@@ -207,8 +206,7 @@ bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyVa
     const std::uint64_t number = NumberOf(found, condition.target);
     order = number < condition.number ? -1 : number > condition.number ? 1 : 0;
     const bool signs_differ = (number ^ condition.number) >> 63 != 0;
-    if (signs_differ && condition.target == Target::kLease &&
-        cluster_version >= raft::kRulesWithSignedLeases) {
+    if (signs_differ && condition.target == Target::kLease) {
       order = -order;
     }
   }
@@ -225,31 +223,28 @@ bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyVa
   return false;
 }
 
-bool ModelStore::Succeeds(const kv::Transaction& transaction, Revision revision,
-                          std::uint32_t cluster_version) const {
+bool ModelStore::Succeeds(const kv::Transaction& transaction, Revision revision) const {
   return absl::c_all_of(transaction.conditions, [&](const kv::Condition& condition) {
     const std::vector<KeyValue> found =
         Select(kv::Range{.keys = {condition.key, condition.end}}, revision).found;
-    const auto holds = [&](const std::optional<KeyValue>& key) {
-      return Holds(condition, key, cluster_version);
-    };
+    const auto holds = [&](const std::optional<KeyValue>& key) { return Holds(condition, key); };
     return found.empty() ? holds(std::nullopt) : absl::c_all_of(found, holds);
   });
 }
 
-kv::TransactionResult ModelStore::Select(const kv::Transaction& transaction, Revision revision,
-                                         std::uint32_t cluster_version) const {
+kv::TransactionResult ModelStore::Select(const kv::Transaction& transaction,
+                                         Revision revision) const {
   kv::TransactionResult result;
   result.revision = revision;
-  result.succeeded = Succeeds(transaction, revision, cluster_version);
+  result.succeeded = Succeeds(transaction, revision);
   for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
     if (const auto* get = std::get_if<kv::Get>(&each)) {
       result.results.emplace_back(kv::GetResult{Find(get->key, revision)});
     } else if (const auto* range = std::get_if<kv::Range>(&each)) {
       result.results.emplace_back(Select(*range, revision));
     } else {
-      result.results.emplace_back(kv::NestedResult{
-          {Select(std::get<kv::Nested>(each).transaction.front(), revision, cluster_version)}});
+      result.results.emplace_back(
+          kv::NestedResult{{Select(std::get<kv::Nested>(each).transaction.front(), revision)}});
     }
   }
   return result;
@@ -334,10 +329,9 @@ std::optional<Reason> ModelStore::Refuses(const Operations& operations) const {
       }
     }
   }
-  const bool reply_fits = !bounds_replies() || cluster_version_ < 2 ||
+  const bool reply_fits = !bounds_replies() ||
                           EstimateReply(operations, false) <= reply_bytes_max_ ||
-                          (cluster_version_ >= raft::kRulesWithSelectedSize &&
-                           EstimateReply(operations, true) <= reply_bytes_max_);
+                          EstimateReply(operations, true) <= reply_bytes_max_;
   return reply_fits ? std::nullopt : std::optional(Reason::kReplyTooLarge);
 }
 
@@ -353,15 +347,7 @@ kv::CommandResult ModelStore::Execute(const kv::Transaction& transaction) {
   return result;
 }
 
-kv::RowId ModelStore::NextChange() const {
-  constexpr std::uint32_t kChangesInOldRevision = 65'536;
-  const bool splits =
-      cluster_version_ < raft::kRulesWithLargeRevisions && next_.sub == kChangesInOldRevision;
-  return splits ? kv::RowId{next_.revision.Next(), 0} : next_;
-}
-
 void ModelStore::Add(const std::string& key, std::optional<KeyValue> key_value) {
-  next_ = NextChange();
   if (const auto before = keys_.find(key); before != keys_.end()) {
     keys_of_[before->second.lease].erase(key);
   }
@@ -402,7 +388,7 @@ kv::OperationResult ModelStore::Perform(const kv::Operation& operation) {
   }
   if (const auto* put = std::get_if<kv::Put>(&operation)) {
     const std::optional<KeyValue> old = Find(put->key);
-    Add(put->key, AfterPut(*put, old, NextChange().revision));
+    Add(put->key, AfterPut(*put, old, next_.revision));
     return kv::PutResult{put->without_previous ? std::nullopt : old};
   }
   if (const auto* removal = std::get_if<kv::Delete>(&operation)) {
@@ -508,21 +494,6 @@ void ModelStore::DeleteLease(LeaseId lease) {
   }
   End();
   leases_.erase(lease);
-}
-
-std::vector<LeaseId> ModelStore::DueLeases(ClusterTime now) const {
-  std::vector<std::pair<ClusterTime, LeaseId>> due;
-  for (const auto& [id, lease] : leases_) {
-    if (ExpiryOf(lease) <= now) {
-      due.emplace_back(ExpiryOf(lease), id);
-    }
-  }
-  std::sort(due.begin(), due.end());
-  std::vector<LeaseId> leases;
-  for (const auto& [end, lease] : due) {
-    leases.push_back(lease);
-  }
-  return leases;
 }
 
 std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::ExpireLeases(

@@ -40,7 +40,6 @@ class ModelStore {
   void BeginWith(const kv::Contents& contents, Revision revision);
   // Enables reads of earlier revisions from now on, until they are compacted.
   void KeepHistory();
-  void SetClusterVersion(std::uint32_t cluster_version) { cluster_version_ = cluster_version; }
   // Replies are unlimited by default.
   void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
   std::uint64_t reply_bytes_max() const { return reply_bytes_max_; }
@@ -53,8 +52,6 @@ class ModelStore {
   kv::CommandResult Execute(const kv::RevokeLease& command);
   kv::CommandResult Execute(const kv::RenewLease& command, Index index, ClusterTime now);
   kv::CommandResult Execute(const kv::RecordRenewals& command, ClusterTime now);
-  // Returns the leases that are due by the log, earliest first.
-  std::vector<LeaseId> DueLeases(ClusterTime now) const;
   // Expires those of `candidates` that are due, and returns them.
   std::vector<std::pair<LeaseId, Lease>> ExpireLeases(const std::vector<LeaseId>& candidates,
                                                       ClusterTime now);
@@ -64,8 +61,7 @@ class ModelStore {
   kv::RangeResult Select(const kv::Range& range, Revision revision) const;
 
   // Evaluates a read-only transaction at `revision`.
-  kv::TransactionResult Select(const kv::Transaction& transaction, Revision revision,
-                               std::uint32_t cluster_version) const;
+  kv::TransactionResult Select(const kv::Transaction& transaction, Revision revision) const;
 
   Revision revision() const { return revision_; }
   // Reads of earlier revisions are refused. 0 before the first compaction.
@@ -100,18 +96,16 @@ class ModelStore {
   static bool IsIn(const std::string& key, const kv::KeyRange& range);
   // Returns the number that a condition on `target` compares. `found` is nullopt for an absent key. Not for kValue.
   static std::uint64_t NumberOf(const std::optional<kv::KeyValue>& found, kv::Target target);
-  static bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& found,
-                    std::uint32_t cluster_version);
+  static bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& found);
   // Filters, sorts and limits `keys`. REQUIRES: they are all keys of the range, in key order.
   static kv::RangeResult Arrange(const kv::Range& range, std::vector<kv::KeyValue> keys);
 
  private:
-  bool Succeeds(const kv::Transaction& transaction, Revision revision,
-                std::uint32_t cluster_version) const;
+  bool Succeeds(const kv::Transaction& transaction, Revision revision) const;
   // `revision_` is constant during an execution, so all conditions, even nested ones, see the data before the outermost
   // transaction.
   bool Succeeds(const kv::Transaction& transaction) const {
-    return Succeeds(transaction, revision_, cluster_version_);
+    return Succeeds(transaction, revision_);
   }
   using Operations = std::vector<const kv::Operation*>;
   // The operations that are executed, in their order, without the nested transactions themselves.
@@ -122,7 +116,6 @@ class ModelStore {
   std::optional<Reason> Refuses(const Operations& operations) const;
 
   void Begin() { next_ = {revision_.Next(), 0}; }
-  kv::RowId NextChange() const;  // `next_`, unless the cluster version limits a revision's size
   void Add(const std::string& key, std::optional<kv::KeyValue> key_value);
   void End();
   void DeleteLease(LeaseId lease);
@@ -131,7 +124,6 @@ class ModelStore {
   kv::TransactionResult Perform(const kv::Transaction& transaction);
   kv::OperationResult Perform(const kv::Operation& operation);
 
-  std::uint32_t cluster_version_ = 1;
   std::uint64_t reply_bytes_max_ = kv::kReplyBytesMax;
   Revision revision_ = {1};
   bool keeps_history_ = false;

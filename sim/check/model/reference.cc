@@ -14,9 +14,6 @@
 namespace lockstep::sim {
 
 std::string IdentityOf(const kv::Command& command) {
-  if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
-    return kv::EncodeCommand(kv::OpenSession{open->time_to_live});
-  }
   const auto* transact = std::get_if<kv::Transact>(&command);
   if (transact == nullptr) {
     return kv::EncodeCommand(command);
@@ -27,7 +24,6 @@ std::string IdentityOf(const kv::Command& command) {
   }
   kv::Transact fit = *transact;
   kv::DropCompressedValues(fit.transaction);
-  kv::FitFirstRelease(fit.transaction);
   return kv::EncodeCommand(fit);
 }
 
@@ -37,7 +33,6 @@ void Reference::BeginWith(const kv::Image& image) {
   CORE_ASSERT(contents.has_value() && last_index() == Index());
   base_ = image.summary.applied_index;
   now_ = image.summary.time;
-  store_.SetClusterVersion(image.membership.membership.rules);
   store_.BeginWith(*contents, image.summary.revision);
   SetClusterVersion(image.membership.membership.rules);
   auth_history_[base_] = auth_ = ModelAuth::FromRows(contents->auth);
@@ -45,19 +40,15 @@ void Reference::BeginWith(const kv::Image& image) {
     lease_history_[id][base_] = lease;
   }
   revisions_ = {store_.revision()};
-  scalars_ = {{now_, store_.compacted(), cluster_version_}};
+  scalars_ = {{now_, store_.compacted()}};
   if (machine_.has_value()) {
     machine_->Reload(store_);
   }
 }
 
 void Reference::SetClusterVersion(std::uint32_t version) {
-  if (version != cluster_version_) {
-    sessions_.SetClusterVersion(version);
-  }
   cluster_version_ = version;
-  store_.SetClusterVersion(cluster_version_);
-  if (cluster_version_ >= raft::kRulesWithHistory) {
+  if (cluster_version_ >= raft::kOldestServedVersion) {
     store_.KeepHistory();
   }
 }
@@ -67,9 +58,6 @@ void Reference::Apply(const raft::Entry& entry) {
   now_ = entry.time;
   // Expiries precede the entry, whatever its kind.
   sessions_.Advance(now_);
-  if (cluster_version_ < raft::kRulesWithRenewalsInMemory) {
-    ExpireLeases(store_.DueLeases(now_), entry.index);
-  }
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
   results_.emplace_back();
   senders_.push_back({"", store_.revision()});
@@ -80,8 +68,7 @@ void Reference::Apply(const raft::Entry& entry) {
     SetClusterVersion(membership->rules);
   } else if (entry.kind == raft::EntryKind::kCommand) {
     const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view(), &sender_);
-    if (!command.has_value() || kv::VersionOf(*command) > cluster_version_ ||
-        (sender_ != kv::Credentials() && cluster_version_ < raft::kRulesWithAuth)) {
+    if (!command.has_value() || kv::VersionOf(*command) > cluster_version_) {
       results_.back() = Reason::kUndecodable;
     } else {
       by_command_[IdentityOf(*command)].push_back(entry.index);
@@ -91,7 +78,7 @@ void Reference::Apply(const raft::Entry& entry) {
     }
   }
   revisions_.back() = store_.revision();
-  scalars_.push_back({now_, store_.compacted(), cluster_version_});
+  scalars_.push_back({now_, store_.compacted()});
   if (auth_ != auth()) {
     auth_history_.emplace(entry.index, auth_);
   }

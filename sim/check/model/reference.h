@@ -24,7 +24,7 @@
 namespace lockstep::sim {
 
 // Returns a key that is equal for all copies of a command. A retry in a session may acknowledge more than the original,
-// and a leader may rewrite a command for members of release 0.1.
+// and a member may compress its values.
 std::string IdentityOf(const kv::Command& command);
 
 class Reference {
@@ -77,7 +77,6 @@ class Reference {
   struct Scalars {
     ClusterTime time;
     Revision compacted;
-    std::uint32_t cluster_version = 1;
   };
   const Scalars& ScalarsAt(Index index) const { return scalars_[PositionOf(index)]; }
   // For each lease, its state after each grant and renewal, and nullopt after its revocation or expiry.
@@ -142,7 +141,7 @@ class Reference {
   std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;
   std::vector<Sender> senders_;
-  std::vector<Scalars> scalars_{{{}, {}, 1}};  // by PositionOf()
+  std::vector<Scalars> scalars_{Scalars()};  // by PositionOf()
   LeaseHistory lease_history_;
 
   std::vector<Revision> revisions_{Revision{1}};  // after each entry, by PositionOf()

@@ -25,6 +25,14 @@
 namespace lockstep::sim {
 namespace {
 
+bool HasCompressedValue(const kv::CommandView& command) {
+  const auto* const transact = std::get_if<kv::TransactView>(&command);
+  const auto is_compressed = [](const kv::OperationView& each) { return each.is_compressed; };
+  return transact != nullptr &&
+         (std::ranges::any_of(transact->transaction.then, is_compressed) ||
+          std::ranges::any_of(transact->transaction.otherwise, is_compressed));
+}
+
 class StorageErrorChecker : public Checker {
  public:
   using Checker::Checker;
@@ -349,7 +357,7 @@ class ValueFileChecker : public Checker {
         kv::Credentials credentials;
         if (entry.kind == raft::EntryKind::kCommand &&
             kv::ReadCommand(entry.payload.view(), command, &credentials) &&
-            kv::VersionOf(command) == raft::kRulesWithCompressedValues) {
+            HasCompressedValue(command)) {
           context_.probes.Count(Probe::kCompressedEntryStored);
         }
       }

@@ -576,10 +576,10 @@ std::string Validate(const Plan& plan) {
   }
   if (plan.settings.upgrade != 0 && (plan.settings.bootstrap != kBootstrapStatic ||
                                      plan.settings.member_api_etcd_permille != 0)) {
-    return "earlier releases are simulated only with given members and the native API";
+    return "the previous release is simulated only with given members and the native API";
   }
   if (plan.settings.upgrade != 0 && StateMachineOf(plan.settings) != nullptr) {
-    return "earlier releases cannot run a state machine";
+    return "the previous release is simulated only without a state machine";
   }
   if (plan.settings.spares >= plan.settings.nodes) {
     return "no member is left beside " + std::to_string(plan.settings.spares) + " spares";

@@ -124,9 +124,7 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
 
   settings.own_limits = seed.Child(kOwnLimits).Chance(1, 2) ? 2 : 0;
   if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {
-    settings.upgrade = Pick(upgrade, {1, 1, 2});
-  } else if (upgrade.Chance(1, 8)) {
-    settings.upgrade = Pick(upgrade, {3, 4, 5, 6});
+    settings.upgrade = Pick(upgrade, {1, 2, 2});
   }
 
   if (Random window = seed.Child(kStore).Child(21); window.Chance(1, 2)) {

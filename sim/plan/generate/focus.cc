@@ -160,14 +160,14 @@ class Focus {
   }
 
   void InterruptedUpgrade() {
-    settings_.upgrade = Pick(random_, {1, 1, 3, 3, 4});
-    settings_.nodes = settings_.upgrade == 1 ? 7 : 4;
+    settings_.upgrade = Pick(random_, {1, 2});
+    settings_.nodes = 4;
     for (std::uint64_t node = 1; node <= plan_.nodes(); ++node) {
       Fault& crash = plan_.Add(kCrashInStart, Time(14, 22), node, timeout_ / 2);
       crash.amount = random_.Between(1, 100);
     }
     Load({Action::kPut}, 10);
-    Load({Action::kMixedTransaction, Action::kInspect}, settings_.upgrade == 1 ? 5 : 80, 2, 16);
+    Load({Action::kMixedTransaction, Action::kInspect}, 80, 2, 16);
   }
 
   // A start reads data that never reached the disk, and then loses power.
@@ -266,7 +266,6 @@ class Focus {
   // The others store data before they meet it, and then need a new leader.
   void ForeignMember() {
     settings_.nodes = Pick(random_, {3, 5});
-    settings_.upgrade = 2;
     plan_.Add(kRunStandalone, 0, 1, 23 * timeout_).amount = 5;
     plan_.Add(kIsolate, 0, 1, Time(6, 8));
     Repeat(kPause, 3, 3);

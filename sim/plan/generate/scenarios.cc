@@ -133,7 +133,7 @@ void CrashInFirstStarts(Random random, Draft& plan) {
 void AddStandaloneRuns(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   const std::uint64_t members = InitialMemberCount(settings);
-  if (members == 1 || !random.Chance(1, settings.upgrade == 2 ? 2 : members < 5 ? 10 : 5)) {
+  if (members == 1 || !random.Chance(1, members < 5 ? 10 : 5)) {
     return;
   }
   const std::uint64_t first = random.Below(members);
@@ -190,11 +190,11 @@ void RemoveMemberDuringSnapshot(Random random, Draft& plan) {
   }
 }
 
-// Isolates a node of an earlier release during the bootstrap, so that it cannot report which commands it supports.
+// Isolates a node of the previous release during the bootstrap, so that it cannot report which commands it supports.
 void IsolateOldReleaseAtBootstrap(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   const std::uint64_t members = InitialMemberCount(settings);
-  if (settings.upgrade < 2 || members < 3 || !random.Chance(1, 2)) {
+  if (settings.upgrade != 2 || members < 3 || !random.Chance(1, 2)) {
     return;
   }
   const std::uint64_t node = 2 * (1 + random.Below(members / 2));
@@ -404,8 +404,7 @@ void ShrinkBounds(Random random, Draft& plan) {
   if (settings.own_limits == 2) {
     settings.own_limits = 3;
   }
-  // Release 0.1 applies different bounds.
-  if (settings.upgrade != 0 || !random.Chance(1, 3)) {
+  if (!random.Chance(1, 3)) {
     return;
   }
   const std::int64_t value = settings.value_bytes + 10;

@@ -90,7 +90,7 @@ void CheckUsage(User& user) {
   const ModelStore& store = user.store();
   require(usage.revision() <= store.revision().value, "the revision is not committed");
   if (usage.approximate()) {
-    require(store.compacted().value > usage.compact_revision() || user.settings().upgrade != 0,
+    require(store.compacted().value > usage.compact_revision(),
             "the usage is approximate without a compaction");
     return;
   }

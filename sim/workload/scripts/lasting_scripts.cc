@@ -231,7 +231,7 @@ class LastingAttempt {
   // Returns whether the attempt must work from now on.
   bool BeginCheck() {
     check_ = user_.Begin(member_);
-    return user_.MustProgress(check_) && check_.is_upgraded &&
+    return user_.MustProgress(check_) &&
            user_.node(member_).addresses().client.ToString() == address_ &&
            (library_ == nullptr || !user_.HasTinyLimits());
   }

@@ -221,7 +221,7 @@ bool LibraryClient::IsClusterHealthy(const std::vector<CallStart>& starts) const
   for (std::size_t i = 0; i < starts.size(); ++i) {
     const bool has_moved =
         user_.node(starts[i].member).addresses().client.ToString() != connections_->endpoints[i];
-    if (has_moved || !starts[i].is_upgraded || !user_.MustProgress(starts[i])) {
+    if (has_moved || !user_.MustProgress(starts[i])) {
       return false;
     }
   }

@@ -201,7 +201,7 @@ class LibraryWrite {
           user_.store().Find(key_, result.revision.Previous());
       Require(
           user_,
-          result.succeeded == ModelStore::Holds(condition, found, raft::kRulesKnown) &&
+          result.succeeded == ModelStore::Holds(condition, found) &&
               (result.succeeded || std::get<kv::GetResult>(result.results.front()).found == found),
           kLibrary, "a transaction on " + key_ + " has the wrong result");
     }

@@ -219,9 +219,7 @@ class WatchStream {
          !is_complete() && User::Read(*stream_, user_.Deadline(), &response);) {
       Check(response);
     }
-    // At cluster version 1 there is no history, and a watch of the past waits for one.
-    user_.Require(is_complete() || stream_->status().has_value() || !checked_.is_upgraded ||
-                      !user_.MustProgress(checked_),
+    user_.Require(is_complete() || stream_->status().has_value() || !user_.MustProgress(checked_),
                   "progress", start_, "a stream lacks events or responses, with the watch",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
     AwaitProgress(committed, is_complete);
@@ -234,9 +232,8 @@ class WatchStream {
       return !watch.is_cancelled && !watch.is_compacted && watch.next <= committed.Next();
     };
     // As etcd does, a member ignores a progress request while a watch of the stream is behind.
-    for (int left = 4;
-         !is_half_closed_ && is_complete() && checked_.is_upgraded && !watches_.empty() &&
-         std::ranges::all_of(watches_, is_active) && progress_ < committed;
+    for (int left = 4; !is_half_closed_ && is_complete() && !watches_.empty() &&
+                       std::ranges::all_of(watches_, is_active) && progress_ < committed;
          --left) {
       user_.Require(left > 0 || stream_->status().has_value() || !user_.MustProgress(checked_),
                     "progress", start_, "progress requests get no response beside",

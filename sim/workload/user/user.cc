@@ -72,20 +72,11 @@ std::int64_t User::UniqueLease() {
 }
 
 CallStart User::Begin(NodeId member) const {
-  const std::int64_t upgrade = settings().upgrade;
-  const auto is_upgraded = [&](const auto& each) {
-    const SimNode* const found = FindNode(world.nodes, each.first);
-    return found != nullptr && world.liveness.IsTarget(found->number()) &&
-           (found->restart_count() > 0 || (upgrade != 1 && found->number().value % 2 == 1));
-  };
-  return {
-      .time = world.scheduler.now(),
-      .member = member,
-      .restart_count = node(member).restart_count(),
-      .revision = store().revision(),
-      .index = world.judge.reference().last_index(),
-      .is_upgraded = upgrade == 0 ||
-                     std::ranges::all_of(world.judge.committed_membership().members, is_upgraded)};
+  return {.time = world.scheduler.now(),
+          .member = member,
+          .restart_count = node(member).restart_count(),
+          .revision = store().revision(),
+          .index = world.judge.reference().last_index()};
 }
 
 void User::CountCall() const {
@@ -216,6 +207,8 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
       has_reason = has_reason || (status.code != absl::StatusCode::kDeadlineExceeded &&
                                   status.code != absl::StatusCode::kUnavailable);
       break;
+    case ApiError::kNoLeader:
+    case ApiError::kNotCapable:
     case ApiError::kStopped:
     case ApiError::kStateUnconfirmed:
     case ApiError::kTimedOut:
@@ -227,10 +220,6 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
       break;
     case ApiError::kResponseTooLarge:
       has_reason = store().bounds_replies();
-      break;
-    case ApiError::kNoLeader:  // followers forward from cluster version 4 on
-    case ApiError::kNotCapable:
-      has_reason = has_reason || !start.is_upgraded;
       break;
     case ApiError::kTooManyRequests:
       has_reason = has_reason || HasTinyLimits();

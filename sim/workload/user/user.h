@@ -63,9 +63,7 @@ struct CallStart {
   NodeId member;
   std::uint32_t restart_count = 0;
   Revision revision;
-  Index index;  // the last committed entry
-  bool is_upgraded =
-      false;  // neither an old release nor a lasting fault may hold the cluster version back
+  Index index;            // the last committed entry
   bool is_retry = false;  // `index` is that of an earlier attempt, which may have been executed
 };
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/kv/codec.h"
+#include "core/kv/migrate/versions.h"
 #include "core/random.h"
 #include "tests/core/kv/log.h"
 #include "tests/core/replica/replicas.h"
@@ -94,7 +95,7 @@ TEST(PermissionTest, ARangeIsPermittedIfSomeRoleHasEachOfItsKeys) {
 class AuthTest : public testing::Test {
  protected:
   AuthTest() {
-    m_.SetRules(raft::kRulesWithAuth);
+    m_.SetRules(kRulesWithAuth);
     for (const AuthChange& change : EnableAuthCommands()) {
       EXPECT_EQ(Try({}, change), kDone);
     }
@@ -362,7 +363,7 @@ TEST(AuthReplayTest, AReplayWithoutAuthEnableRequiresNoCredentials) {
 
 TEST(AuthVersionTest, NothingIsEnabledBeforeAllMembersCanEnforceIt) {
   LoggedMachine m;
-  m.SetRules(raft::kRulesWithAuth - 1);
+  m.SetRules(kRulesWithAuth - 1);
   for (const AuthChange& change : EnableAuthCommands()) {
     EXPECT_EQ(OutcomeOf(m.Apply(change)), Reason::kUndecodable);
   }

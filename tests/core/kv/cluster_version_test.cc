@@ -11,6 +11,7 @@
 
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine.h"
+#include "core/kv/migrate/versions.h"
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/versions.h"
 #include "core/kv/types.h"
@@ -24,7 +25,7 @@ namespace {
 
 class ClusterVersionTest : public ::testing::Test, public LoggedMachine {
  protected:
-  ClusterVersionTest() { SetRules(raft::kRulesOfRelease02); }
+  ClusterVersionTest() { SetRules(kRulesWithHistory); }
 
   Machine Restarted() const {
     std::string error;
@@ -49,7 +50,7 @@ TEST_F(ClusterVersionTest, AdvancingIsIdempotentAndChangesNoKey) {
   const std::optional<KeyValue> before = machine.Find("k");
   const Compact advance{.revision = {100}, .advances = true};
   EXPECT_EQ(Apply(advance), CommandResult(Reason::kUndecodable));
-  SetRules(raft::kRulesWithAdvance);
+  SetRules(kRulesWithAdvance);
   EXPECT_EQ(Apply(advance), CommandResult(Compacted{{100}}));
   EXPECT_EQ(Transact(PutTransaction("other", "v")).revision, Revision{101});
   EXPECT_EQ(Apply(advance), CommandResult(Compacted{{101}}));
@@ -67,7 +68,7 @@ TEST_F(ClusterVersionTest, LeaseIdsBecomeSigned) {
                                         .value = {},
                                         .number = ~std::uint64_t{0}});
   EXPECT_FALSE(Transact(above_minus_one).succeeded);
-  SetRules(raft::kRulesWithSignedLeases);
+  SetRules(kRulesWithSignedLeases);
   EXPECT_TRUE(Transact(above_minus_one).succeeded);
   machine = Restarted();
   EXPECT_TRUE(Transact(above_minus_one).succeeded);
@@ -82,14 +83,14 @@ TEST_F(ClusterVersionTest, ASortedRangeCountsOnlyReturnedKeysTowardsTheReplyLimi
     return Transact({}, 0, ranges) != CommandResult(Reason::kReplyTooLarge);
   };
   EXPECT_FALSE(fits(SortOrder::kDescending));
-  SetRules(raft::kRulesWithSelectedSize);
+  SetRules(kRulesWithSelectedSize);
   EXPECT_TRUE(fits(SortOrder::kDescending));
   EXPECT_FALSE(fits(SortOrder::kAscending));
 }
 
 TEST_F(ClusterVersionTest, ALargeTransactionIsSplitOnlyInOldLogs) {
   EXPECT_EQ(PutThousands(66), Revision{3});
-  SetRules(raft::kRulesWithLargeRevisions);
+  SetRules(kRulesWithLargeRevisions);
   EXPECT_EQ(PutThousands(66), Revision{4});
   EXPECT_EQ(machine.TakeDelta().added.size(), 2 * 66'001U + 1);  // with the history's row
 

@@ -47,8 +47,7 @@ SessionRow FullSessionRow() {
   return row;
 }
 
-// As `rules` want it: below kRulesWithRows a snapshot tells keys from sessions.
-Image FullImage(std::uint32_t rules = raft::kRulesWithRows) {
+Image FullImage() {
   ParsedImage image;
   image.summary = {Index{9}, Term{2}, ClusterTime{100}, Revision{6}, 0x0123456789abcdef};
   image.membership = {Index{7}, raft::MembershipOf({{1}, {2}})};
@@ -61,7 +60,7 @@ Image FullImage(std::uint32_t rules = raft::kRulesWithRows) {
   image.membership.membership.members.at({2}) = {.learner = true, .promote = true, .replaces = {1}};
   image.keys = {KeyRow{RowId{{3}, 1}, KeyValue{"k", "v", {2}, {3}, 2}}};
   image.sessions = {FullSessionRow()};
-  image.membership.membership.rules = rules;
+  image.membership.membership.rules = 3;
   return BuildImage(image);
 }
 
@@ -87,13 +86,6 @@ TEST(CodecTest, TheFormatsAreThese) {
             "0300000000000a0000000a016b10021802220176030000000000008036000000080110031880"
             "c8afa02520632801322008021001180522100801120c0a016b12017618022003280222020802"
             "2202080332040804180692e8623000fb51b0");
-  // As the first release reads it.
-  EXPECT_EQ(Hex(EncodeImage(FullImage(1))),
-            "460000000802100918022064280631efcdab8967452301380140014807522b080110031a1b08"
-            "011001180138034109000000000000004a03703a315203633a321a0808022001280130011200"
-            "0000080310011a0c0a016b12017618022003280236000000080110031880c8afa02520632801"
-            "322008021001180522100801120c0a016b120176180220032802220208022202080332040804"
-            "18062d6327ce17963ccc");
 }
 
 RC_GTEST_PROP(CodecProperty, CommandsSurviveARoundTrip, ()) {
@@ -171,11 +163,8 @@ TEST(MangledBytesTest, MangledCommandsAndSessionRowsAreRefusedOrExact) {
   }
 }
 
-class MangledImageTest : public ::testing::TestWithParam<std::uint32_t> {};
-INSTANTIATE_TEST_SUITE_P(Rules, MangledImageTest, ::testing::Values(1, raft::kRulesWithRows));
-
-TEST_P(MangledImageTest, IsRefused) {
-  const std::string bytes = EncodeImage(FullImage(GetParam()));
+TEST(MangledImageTest, IsRefused) {
+  const std::string bytes = EncodeImage(FullImage());
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     EXPECT_FALSE(DecodeImage(bytes.substr(0, size)).has_value()) << size;
   }
@@ -204,8 +193,8 @@ std::string WithChecksum(std::string bytes) {
 }
 
 // A checksum says nothing about who wrote the bytes.
-TEST_P(MangledImageTest, WithARightChecksumIsRefusedOrExact) {
-  const std::string whole = EncodeImage(FullImage(GetParam()));
+TEST(MangledImageTest, WithARightChecksumIsRefusedOrExact) {
+  const std::string whole = EncodeImage(FullImage());
   const std::string bytes = whole.substr(0, whole.size() - 8);
   ASSERT_EQ(WithChecksum(bytes), whole);
   for (std::size_t size = 0; size < bytes.size(); ++size) {
@@ -325,7 +314,7 @@ TEST(CodecTest, KeepsImagesOfEveryMachine) {
   m.Transact(session, 1, Transaction{{}, {Put{"\xff\0", "\xfe"}, Get{"k"}, Delete{"k"}}, {}});
   Image image = m.machine.ToImage();
   image.membership.membership = raft::MembershipOf({{1}});
-  for (const std::uint32_t rules : {1u, 2u, raft::kRulesWithRows}) {
+  for (const std::uint32_t rules : {1U, raft::kRulesKnown}) {
     image.membership.membership.rules = rules;
     EXPECT_EQ(DecodeImage(EncodeImage(image)), image);
   }

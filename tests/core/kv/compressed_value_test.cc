@@ -6,6 +6,7 @@
 #include <string>
 #include <variant>
 
+#include "core/kv/migrate/versions.h"
 #include "core/random.h"
 #include "tests/core/kv/log.h"
 #include "tests/core/kv/parsed_image.h"
@@ -37,8 +38,8 @@ TEST(CompressedValueTest, SmallAndRandomValuesStayPlain) {
 TEST(CompressedValueTest, ResultsDigestsAndQuotasAreThoseOfThePlainValue) {
   LoggedMachine plain;
   LoggedMachine compressed;
-  plain.SetRules(raft::kRulesWithCompressedValues);
-  compressed.SetRules(raft::kRulesWithCompressedValues);
+  plain.SetRules(kRulesWithCompressedValues);
+  compressed.SetRules(kRulesWithCompressedValues);
   Transact keep;
   keep.transaction.conditions = {
       {"key", Target::kValue, Comparison::kEqual, std::string(5000, 'v'), 0}};
@@ -57,7 +58,7 @@ TEST(CompressedValueTest, ResultsDigestsAndQuotasAreThoseOfThePlainValue) {
 
 TEST(CompressedValueTest, ACheckpointSharesTheFrameWithTheCache) {
   LoggedMachine logged;
-  logged.SetRules(raft::kRulesWithCompressedValues);
+  logged.SetRules(kRulesWithCompressedValues);
   logged.Apply(CompressedPut());
   const Bytes cached = logged.machine.store().history().Find("key")->value_or_frame();
   EXPECT_LT(cached.size(), 100U);
@@ -82,7 +83,7 @@ TEST(CompressedValueTest, IsRejectedWhenNestedOrBeforeItsClusterVersion) {
   outer.transaction.then = {Nested{{CompressedPut().transaction}}};
   EXPECT_FALSE(DecodeCommand(EncodeCommand(outer)).has_value());
   LoggedMachine logged;
-  logged.SetRules(raft::kRulesOfRelease03);
+  logged.SetRules(kRulesWithCompressedValues - 1);
   EXPECT_EQ(logged.Apply(CompressedPut()), CommandResult(Reason::kUndecodable));
 }
 

@@ -308,7 +308,7 @@ inline rc::Gen<Image> AnyImage() {
                             Revision{numbers[3]}, numbers[4]},
                     MembershipWith(numbers[5]),
                     {}};
-        image.membership.membership.rules = raft::kRulesWithRows;
+        image.membership.membership.rules = raft::kRulesKnown;
         for (const auto& [id, content] : std::get<1>(parts)) image.rows.push_back({id, content});
         return image;
       });

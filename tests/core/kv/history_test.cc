@@ -336,6 +336,7 @@ TEST(HistoryTest, CompactionReleasesMemory) {
 
 TEST(HistoryTest, ALargeDeleteTakesSeveralRevisionsBelowClusterVersion5) {
   Store store;
+  store.SetRules(RulesOf(4));
   store.KeepHistory();
   constexpr std::uint64_t kKeys = 70'000;
   for (std::uint64_t i = 0; i < kKeys; ++i) store.Execute(PutTransaction(std::to_string(i), ""));

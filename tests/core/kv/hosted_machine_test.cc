@@ -95,7 +95,6 @@ class HostedMachineTest : public testing::Test {
   std::uint64_t follower() const { return leader_ % 3 + 1; }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      WithIncarnations(config);
                       config.raft.entries_retained = 0;
                       config.cache_bytes = 0;
                       config.checkpoint_entries = 1;

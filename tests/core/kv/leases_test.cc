@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "core/kv/command/requests.h"
+#include "core/kv/migrate/versions.h"
 #include "tests/core/kv/log.h"
 #include "tests/core/kv/parsed_image.h"
 
@@ -13,7 +14,7 @@ namespace {
 
 class LeaseMachine : public LoggedMachine {
  public:
-  LeaseMachine() { SetRules(raft::kRulesWithHistory); }
+  LeaseMachine() { SetRules(kRulesWithHistory); }
 
   CommandResult Put(const std::string& key, std::uint64_t lease) {
     Transaction transaction = PutTransaction(key, "v");

@@ -58,7 +58,13 @@ class LoggedMachine {
   }
   CommandResult Transact(SessionId session, std::uint64_t sequence, Transaction transaction,
                          std::uint64_t acknowledged = 0) {
-    if (machine.rules() < 2) FitFirstRelease(transaction);  // as a leader does
+    for (auto* branch : {&transaction.then, &transaction.otherwise}) {
+      for (Operation& operation : *branch) {
+        if (auto* put = std::get_if<Put>(&operation); put != nullptr && machine.rules() == 1) {
+          put->without_previous = false;  // that version lacks the field
+        }
+      }
+    }
     return Apply(kv::Transact{session, sequence, acknowledged, std::move(transaction)});
   }
   SessionId Open(Duration time_to_live = Seconds(10)) {

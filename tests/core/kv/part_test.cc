@@ -29,7 +29,7 @@ TEST(RowIdTest, HasBounds) {
   EXPECT_THROW(RowIdOf(Table::kSessions, kRowNumberMax + 1), AssertionFailure);
 }
 
-// Members of the first release are sent version 2, others version 3.
+// The encoding is the same for a state of any cluster version.
 class PartTest : public ::testing::TestWithParam<std::uint32_t> {
  protected:
   ParsedImage SomeRows() const {
@@ -42,7 +42,7 @@ class PartTest : public ::testing::TestWithParam<std::uint32_t> {
     return image;
   }
 };
-INSTANTIATE_TEST_SUITE_P(Rules, PartTest, ::testing::Values(1, 2, raft::kRulesWithRows));
+INSTANTIATE_TEST_SUITE_P(Rules, PartTest, ::testing::Values(1U, raft::kRulesKnown));
 
 TEST_P(PartTest, SaysWhatItIsOfAndWhereTheNextBegins) {
   const Image image = BuildImage(SomeRows());

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/kv/command/requests.h"
+#include "core/kv/migrate/versions.h"
 #include "core/kv/standby/codec.h"
 #include "tests/core/kv/log.h"
 #include "tests/core/kv/parsed_image.h"
@@ -29,7 +30,7 @@ class StandbyTest : public testing::Test {
     std::uint64_t lease = 0;
   };
 
-  StandbyTest() { m_.SetRules(raft::kRulesWithStandby); }
+  StandbyTest() { m_.SetRules(kRulesWithStandby); }
 
   static std::string Encode(const std::vector<Change>& changes) {
     std::string data;

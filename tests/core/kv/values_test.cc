@@ -12,6 +12,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/format/row_values.h"
 #include "core/kv/machine/machine.h"
+#include "core/kv/migrate/versions.h"
 #include "tests/core/kv/generators.h"
 #include "tests/core/kv/log.h"
 #include "tests/core/kv/parsed_image.h"
@@ -31,7 +32,7 @@ void EvictAll(Machine& machine) {
 class WarmAndCold {
  public:
   // The last version at which an entry's time lets leases expire.
-  WarmAndCold() { Apply(log.NextRules(raft::kRulesOfRelease04)); }
+  WarmAndCold() { Apply(log.NextRules(kRulesWithCompressedValues)); }
 
   void Apply(const raft::Entry& entry, bool is_awaited = true) {
     EvictAll(cold);

@@ -16,7 +16,6 @@ namespace {
 class FailoverTest : public testing::TestWithParam<std::size_t> {
  protected:
   static void Enable(ReplicaConfig& config) {
-    WithIncarnations(config);
     config.raft.fast_failover = true;
     config.raft.early_election = true;
   }

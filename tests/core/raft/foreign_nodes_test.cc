@@ -310,7 +310,7 @@ TEST_F(StandaloneNodeTest, ALeaderWithoutAUuidDoesNotRecordItsIncarnation) {
   EXPECT_EQ(fresh_.node(2).membership().membership.Find({1})->incarnation, Incarnation());
 }
 
-// A cluster from release 0.1 has no UUID until all of its members are upgraded.
+// A cluster from release 0.1 has no UUID until its first leader under this release records one.
 TEST_F(StandaloneNodeTest, AClusterWithDataButNoUuidKeepsServing) {
   RaftCluster old(3);
   old.Stop(1);

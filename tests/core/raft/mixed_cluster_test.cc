@@ -1,4 +1,5 @@
-// Clusters with members of release 0.1, which must never receive a message that they cannot decode.
+// Clusters with a member of an earlier release. One of the previous release must never receive a message that it cannot
+// decode, and an older one is ignored.
 
 #include <gtest/gtest.h>
 
@@ -15,25 +16,23 @@
 namespace lockstep::raft {
 namespace {
 
-bool Release01CanDecode(const Message& message) {
-  if (const auto* refused = std::get_if<Refused>(&message.body)) {
-    return refused->reason <= Refused::Reason::kForgotten;
-  }
+bool PreviousReleaseCanDecode(const Message& message) {
   const auto* append = std::get_if<AppendEntries>(&message.body);
   return append == nullptr ||
          std::all_of(append->entries.begin(), append->entries.end(), [](const Entry& entry) {
            return entry.kind != EntryKind::kMembership ||
-                  DecodeMembership(entry.payload.view())->IsPlain();
+                  DecodeMembership(entry.payload.view())->rules <= kOldestServedVersion;
          });
 }
 
-// Three nodes. Node 3 acts as release 0.1 until Upgrade(): its messages carry no cluster UUID and no version.
+// Three nodes. The messages of node 3 report `old_version_` until Upgrade().
 class MixedClusterTest : public testing::Test {
  protected:
   MixedClusterTest() {
     cluster_.Drop([this](const Message& message) {
       if (is_old_ && message.to == NodeId{3} && !is_offline_) {
-        EXPECT_TRUE(Release01CanDecode(message));
+        ++sent_to_old_;
+        EXPECT_TRUE(PreviousReleaseCanDecode(message));
         EXPECT_FALSE(std::holds_alternative<InstallSnapshot>(message.body));
       }
       const bool from_old = is_old_ && message.from == NodeId{3};
@@ -48,8 +47,7 @@ class MixedClusterTest : public testing::Test {
     for (std::int64_t ms = 0; ms < duration.ns / 1'000'000; ms += 10) {
       cluster_.Run(Milliseconds(10));
       for (Message message : std::exchange(from_old_, {})) {
-        message.origin = {};
-        message.rules_known = 0;
+        message.rules_known = old_version_;
         cluster_.Receive(message);
       }
     }
@@ -69,13 +67,15 @@ class MixedClusterTest : public testing::Test {
                          config.entries_retained = 1;
                        }};
   bool is_offline_ = false;  // node 3
+  std::uint32_t old_version_ = kOldestServedVersion;
+  int sent_to_old_ = 0;
 
  private:
   bool is_old_ = true;
   std::vector<Message> from_old_;
 };
 
-TEST_F(MixedClusterTest, TheLogStaysReadableByRelease01) {
+TEST_F(MixedClusterTest, TheLogStaysReadableByThePreviousRelease) {
   cluster_.Elect(1);
   Run(Seconds(5));
   ASSERT_TRUE(cluster_.Propose(1, "x").has_value());
@@ -84,7 +84,7 @@ TEST_F(MixedClusterTest, TheLogStaysReadableByRelease01) {
   EXPECT_TRUE(HasCommitted(cluster_.node(3), "x"));
   const Membership now = MembershipOn(3);
   EXPECT_EQ(ToText(now), "voters 1 3, learner 2");
-  EXPECT_TRUE(now.IsPlain());
+  EXPECT_EQ(now.rules, kOldestServedVersion);
   EXPECT_EQ(now.members.at({3}).incarnation, Incarnation{103});
   Upgrade();
   Run(Seconds(5));
@@ -125,9 +125,32 @@ TEST_F(MixedClusterTest, AnOldMemberAbsentAtBootstrapGetsNoEntriesUntilUpgraded)
   EXPECT_EQ(MembershipOn(1).members.at({3}).incarnation, Incarnation{103});
 }
 
-TEST(MembershipVersionTest, Release01CannotJoinANewerCluster) {
-  Membership membership = MembershipOf({{1}, {2}});
-  const MembershipChange change = {.add = NewMember{.incarnation = {9}, .rules_known = 1}};
+TEST_F(MixedClusterTest, AMemberOlderThanThePreviousReleaseIsIgnoredUntilUpgraded) {
+  old_version_ = kOldestServedVersion - 1;
+  cluster_.Elect(1);
+  Run(Seconds(5));
+  sent_to_old_ = 0;
+  ASSERT_TRUE(cluster_.Propose(1, "x").has_value());
+  Run(Seconds(5));
+  EXPECT_EQ(sent_to_old_, 0);
+  EXPECT_TRUE(HasCommitted(cluster_.node(2), "x"));
+  EXPECT_TRUE(cluster_.node(1).IsOutdated({3}));
+  EXPECT_FALSE(cluster_.node(1).IsLive({3}));
+  EXPECT_EQ(MembershipOn(1).rules, kOldestServedVersion);
+  for (const std::uint64_t node : {1, 2}) {
+    EXPECT_EQ(std::ranges::count(cluster_.events(node), Event::Kind::kPeerTooOld, &Event::kind), 1);
+  }
+  Upgrade();
+  Run(Seconds(5));
+  EXPECT_TRUE(HasCommitted(cluster_.node(3), "x"));
+  EXPECT_EQ(MembershipOn(3).rules, kRulesKnown);
+}
+
+TEST(MembershipVersionTest, ThePreviousReleaseCannotJoinAnUpgradedCluster) {
+  Membership membership =
+      *WithOriginAndVersion(MembershipOf({{1}, {2}}), {5}, kOldestServedVersion);
+  const MembershipChange change = {
+      .add = NewMember{.incarnation = {9}, .rules_known = kOldestServedVersion}};
   EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
   membership = *WithOriginAndVersion(membership, {5}, kRulesKnown);
   EXPECT_EQ(std::get<std::string>(Change(membership, change)),
@@ -138,8 +161,6 @@ TEST(MembershipVersionTest, Release01CannotJoinANewerCluster) {
 
 TEST(MembershipVersionTest, TheClusterVersionNeverDecreases) {
   Membership membership = MembershipOf({{1}, {2}});
-  EXPECT_EQ(WithOriginAndVersion(membership, {5}, 1), std::nullopt);
-  EXPECT_EQ(WithOriginAndVersion(membership, {5}, 0), std::nullopt);
   membership = *WithOriginAndVersion(membership, {5}, kRulesKnown + 1);
   EXPECT_EQ(membership.rules, kRulesKnown) << "capped at this release's version";
   EXPECT_EQ(membership.origin, Origin());
@@ -149,7 +170,7 @@ TEST(MembershipVersionTest, TheClusterVersionNeverDecreases) {
   EXPECT_EQ(WithOriginAndVersion(membership, {6}, 1), std::nullopt);
 }
 
-TEST(MembershipVersionTest, APlainMembershipKeepsTheEncodingOfRelease01) {
+TEST(MembershipVersionTest, APlainMembershipKeepsTheEncodingThatStoredDigestsCover) {
   Membership membership = MembershipOf({{1}});
   membership.members.at({1}).incarnation = {3};
   EXPECT_EQ(EncodeMembership(membership),

@@ -144,10 +144,7 @@ TEST_F(ForwardingTest, ALeaderChangeMakesTheOutcomeUnknown) {
 }
 
 TEST(FullLogTest, OwnAndForwardedWritesTakeTurns) {
-  Replicas replicas(3, [](ReplicaConfig& config) {
-    WithIncarnations(config);
-    config.raft.uncommitted_bytes_max = 1;
-  });
+  Replicas replicas(3, [](ReplicaConfig& config) { config.raft.uncommitted_bytes_max = 1; });
   const std::uint64_t leader = replicas.Leader();
   const Revision before = replicas.replica(leader).machine().revision();
   for (const char* key : {"1", "3", "5", "6"}) {
@@ -168,7 +165,6 @@ TEST(FullLogTest, OwnAndForwardedWritesTakeTurns) {
 
 TEST(FullLogTest, WritesDoNotStarveCompaction) {
   Replicas replicas(3, [](ReplicaConfig& config) {
-    WithIncarnations(config);
     config.raft.uncommitted_bytes_max = 1;
     config.history_bytes = 5000;
   });
@@ -185,7 +181,6 @@ TEST(FullLogTest, WritesDoNotStarveCompaction) {
 
 TEST(FullLogTest, ACompactionThatDidNotFitFollowsTheNextCommit) {
   Replicas replicas(3, [](ReplicaConfig& config) {
-    WithIncarnations(config);
     config.raft.uncommitted_bytes_max = 1;
     config.history_age = Milliseconds(100);
   });
@@ -203,10 +198,7 @@ TEST(FullLogTest, ACompactionThatDidNotFitFollowsTheNextCommit) {
 }
 
 TEST(FullLogTest, ALargeWriteAndAnotherFollowersSmallOnesAllWait) {
-  Replicas replicas(3, [](ReplicaConfig& config) {
-    WithIncarnations(config);
-    config.raft.uncommitted_bytes_max = 1000;
-  });
+  Replicas replicas(3, [](ReplicaConfig& config) { config.raft.uncommitted_bytes_max = 1000; });
   const std::uint64_t leader = replicas.Leader();
   const auto put = [&](std::uint64_t node, std::size_t bytes) {
     return replicas.Forward(node, PutCommand("k", std::string(bytes, 'v')), Seconds(1));

@@ -67,7 +67,6 @@ class FullIndexTest : public testing::Test {
   const kv::Machine& follower() { return cluster_.replica(follower_).machine(); }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      WithIncarnations(config);
                       config.memory_bytes_max = kLimit;
                       config.index_bytes_max = kShare;
                       config.limits.request_bytes_max = config.limits.value_bytes_max = 16 << 10;
@@ -138,7 +137,6 @@ TEST_F(FullIndexTest, ALeaseIsRevokedWhileWritesWaitForTheLastOfTheIndex) {
 
 TEST(UnappliedPutsTest, ABurstWaitsOutsideTheLogAndLetsOtherCommandsPass) {
   Replicas cluster(3, [](ReplicaConfig& config) {
-    WithIncarnations(config);
     config.memory_bytes_max = 1 << 20;  // admits about 450 puts
     config.limits.transaction_operations_max = 200;
   });

@@ -301,26 +301,13 @@ TEST_F(KeepAliveTest, APauseSoonAfterAPowerFailureEndsNoLease) {
 }
 
 TEST(TwoVotersTest, TheRestartOfOneResetsNoTtl) {
-  Replicas replicas(2, WithIncarnations);
+  Replicas replicas(2);
   const std::uint64_t leader = replicas.Leader();
   replicas.Call(leader, kv::GrantLease{{7}, Seconds(60)});
   replicas.Run(Seconds(40));
   replicas.Restart(leader);
   replicas.Run(Seconds(26));
   EXPECT_FALSE(replicas.replica(leader).machine().FindLease({7}).has_value());
-}
-
-TEST_F(KeepAliveTest, AReadOfALeaseNeedsNoQueryAtAnOlderLeader) {
-  Grant(20);
-  const RequestId read = Send(follower_, Read{.keys = {}, .lease = kLease});
-  for (raft::Message& message : replicas_.network()) {
-    if (auto* const forward = std::get_if<raft::Forward>(&message.body)) {
-      forward->query.reset();  // release 0.4 does not know the field
-    }
-  }
-  replicas_.Run(Milliseconds(100));
-  ASSERT_NE(replicas_.FindReply<ReadResult>(read), nullptr);
-  EXPECT_EQ(replicas_.FindReply<ReadResult>(read)->leases.size(), 1U);
 }
 
 TEST_F(KeepAliveTest, ManyRenewalsReachTheNextLeaderAndLeaveMemory) {

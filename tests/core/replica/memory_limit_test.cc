@@ -45,7 +45,6 @@ class ReplicaMemoryTest : public testing::Test {
   Replica& leader() { return cluster_.replica(leader_); }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      WithIncarnations(config);
                       config.memory_bytes_max = kLimit;
                       config.limits.request_bytes_max = config.limits.value_bytes_max = 64 << 10;
                       config.checkpoint_entries = config.raft.entries_retained = 1;

@@ -62,7 +62,7 @@ TEST_F(ShortOfSpaceTest, DeletesAreCheckpointedImmediately) {
   EXPECT_EQ(kv::ParseImage(replicas.files(1).image).keys.size(), 1U);
   EXPECT_TRUE(replicas.files(1).log.entries.empty());
   replicas.Call(1, Delete("k"));
-  EXPECT_TRUE(kv::ParseImage(replicas.files(1).image).keys.empty());
+  EXPECT_EQ(kv::Machine::FromImage(replicas.files(1).image).value().key_count(), 0U);
   EXPECT_TRUE(replicas.files(1).log.entries.empty());
 }
 
@@ -281,7 +281,7 @@ TEST(LostEntriesTest, AFollowerThatLostAcknowledgedEntriesStops) {
 
 TEST(DivergenceOfTwoTest, NeitherStopsWithoutAMajority) {
   Replicas replicas(2, [](ReplicaConfig& config) {
-    config.digest_interval = 5;
+    config.digest_interval = 1000;  // the restart replays no entry whose digest both have agreed on
     config.checkpoint_entries = 5;
   });
   std::uint64_t leader = replicas.Leader();
@@ -291,9 +291,8 @@ TEST(DivergenceOfTwoTest, NeitherStopsWithoutAMajority) {
   AlterOneValue(replicas.files(leader % 2 + 1).image);
   replicas.Restart(leader % 2 + 1);
   leader = replicas.Leader();
-  for (int i = 0; i < 20; ++i) {
-    replicas.Put(leader, "key2", std::to_string(i));
-  }
+  EXPECT_EQ(replicas.CallForRefusal(leader, PutCommand("key2", "")).reason,
+            Reason::kDataInconsistent);
   EXPECT_TRUE(replicas.diverged().empty());
 }
 

@@ -39,7 +39,7 @@ class ReplayTest : public testing::Test {
     return std::get<ReadResult>(replicas_.Call(node_, LocalRead())).revision;
   }
 
-  Replicas replicas_{3, WithIncarnations};
+  Replicas replicas_{3};
   std::uint64_t node_ = replicas_.Leader();
   Revision revision_ = replicas_.Put(node_, "k", "v").revision;
 };
@@ -102,7 +102,7 @@ class BootstrapTest : public testing::Test {
     EXPECT_EQ(replicas_.replica(first).machine().rules(), raft::kRulesKnown);
   }
 
-  Replicas replicas_{3, WithIncarnations};
+  Replicas replicas_{3};
   std::uint64_t leader_ = 0;
 };
 
@@ -134,7 +134,7 @@ TEST_F(BootstrapTest, ACommandThatExpiresWhileItWaitsIsNotExecuted) {
 
 TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
   for (const bool is_lease : {true, false}) {
-    Replicas replicas(3, WithIncarnations);
+    Replicas replicas(3);
     const std::uint64_t leader = replicas.Leader();
     if (is_lease) {
       replicas.Call(leader, kv::GrantLease{LeaseId{7}, Seconds(10)});
@@ -156,7 +156,7 @@ TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
 }
 
 TEST(ClusterTimeTest, ALeaseSurvivesAnOutage) {
-  Replicas replicas(2, WithIncarnations);
+  Replicas replicas(2);
   replicas.Call(replicas.Leader(), kv::GrantLease{LeaseId{7}, Seconds(10)});
   replicas.Isolate(1);
   replicas.Run(Seconds(60));
@@ -165,7 +165,7 @@ TEST(ClusterTimeTest, ALeaseSurvivesAnOutage) {
 }
 
 TEST(ClusterTimeTest, HistoryThatExpiresWithoutALeaderStaysDue) {
-  Replicas replicas(1, WithIncarnations);
+  Replicas replicas(1);
   const Revision revision = replicas.Put(replicas.Leader(), "k", "v").revision;
   Retention retention({.history_age = Seconds(1000)});
   const auto due = [&](std::int64_t second) {
@@ -178,7 +178,7 @@ TEST(ClusterTimeTest, HistoryThatExpiresWithoutALeaderStaysDue) {
 }
 
 TEST(ClusterTimeTest, NoCompactionIsDueWhileAnAlarmWouldRefuseIt) {
-  Replicas replicas(1, WithIncarnations);
+  Replicas replicas(1);
   const Revision revision = replicas.Put(replicas.Leader(), "k", "v").revision;
   Retention retention({.history_age = Seconds(1000)});
   const auto due = [&](std::int64_t second, bool has_alarm) {
@@ -194,10 +194,7 @@ TEST(ClusterTimeTest, NoCompactionIsDueWhileAnAlarmWouldRefuseIt) {
 
 TEST(ClusterTimeTest, CompactedHistoryIsErasedSoonerWhileWritesAreRefused) {
   const auto time_to_erase = [](bool lacks_space) {
-    Replicas replicas(1, [](ReplicaConfig& config) {
-      WithIncarnations(config);
-      config.disk_reserve_bytes = 1000;
-    });
+    Replicas replicas(1, [](ReplicaConfig& config) { config.disk_reserve_bytes = 1000; });
     const std::uint64_t leader = replicas.Leader();
     kv::Transact puts;
     for (int key = 0; key < 100; ++key) {
@@ -222,7 +219,7 @@ TEST(ClusterTimeTest, CompactedHistoryIsErasedSoonerWhileWritesAreRefused) {
 }
 
 TEST(ClusterTimeTest, HistoryIsCompactedToItsNumberOfRevisionsOncePerInterval) {
-  Replicas replicas(1, WithIncarnations);
+  Replicas replicas(1);
   const Revision oldest = replicas.Put(replicas.Leader(), "k", "1").revision;
   replicas.Put(replicas.Leader(), "k", "2");
   replicas.Put(replicas.Leader(), "k", "3");

@@ -392,17 +392,16 @@ TEST(SilentClusterTest, EndsItsSessionsAndIsSilentWithoutAny) {
   const std::uint64_t leader = replicas.Leader();
   replicas.Call(leader, kv::OpenSession{Seconds(20)});
   replicas.Call(leader, kv::OpenSession{Seconds(20)});
+  const Index before = replicas.replica(leader).node().log().last_index();
   replicas.Run(Seconds(19));
   EXPECT_EQ(replicas.replica(leader).machine().session_count(), 2u);
-  const Index before = replicas.replica(leader).node().log().last_index();
-  EXPECT_EQ(before, Index{3 + 27}) << "one entry every 0.7 s";
   replicas.Run(Seconds(3));
   for (std::uint64_t id = 1; id <= 3; ++id) {
     EXPECT_EQ(replicas.replica(id).machine().session_count(), 0u);
   }
   replicas.Run(Seconds(100));
-  EXPECT_EQ(replicas.replica(leader).node().log().last_index(), before.Next().Next())
-      << "one more tick, one entry for both, and none later";
+  EXPECT_EQ(replicas.replica(leader).node().log().last_index(), before.Next())
+      << "one entry for both, and none earlier or later";
 }
 
 // Nothing can be written while leadership is being handed over.
@@ -420,6 +419,36 @@ TEST(SilentClusterTest, EndsItsSessionsRightAfterATransferThatFails) {
   replicas.Run(Duration{timeout.ns * 3 / 4});
   EXPECT_EQ(replicas.replica(leader).machine().session_count(), 0u);
   EXPECT_EQ(replicas.replica(leader).node().role(), Role::kLeader);
+}
+
+TEST(OldDataTest, ALeaderRaisesItsVersionWithoutAskingAndWritesWaitForThat) {
+  Replicas replicas(3);
+  raft::Membership members = raft::MembershipOf({{1}, {2}, {3}});
+  for (auto& [id, member] : members.members) {
+    member.incarnation = {100 + id.value};
+  }
+  const auto entry = [](std::uint64_t index, raft::EntryKind kind, Bytes payload) {
+    return raft::Entry{{index}, Term{1}, ClusterTime{index}, kind, std::move(payload)};
+  };
+  for (const std::uint64_t id : {1, 2, 3}) {
+    replicas.files(id).log = {
+        .hard_state = {.current_term = {1}, .voted_for = {}},
+        .base = {},
+        .entries = {entry(1, raft::EntryKind::kMembership, Bytes(raft::EncodeMembership(members))),
+                    entry(2, raft::EntryKind::kCommand, kv::EncodeCommand(PutCommand("k", "v")))}};
+    replicas.Restart(id);
+  }
+  replicas.Isolate(3);
+  EXPECT_EQ(replicas.CallForRefusal(3, PutCommand("k", "w")).reason, Reason::kNotLeader);
+  const RequestId grant = replicas.Forward(1, kv::GrantLease{{7}, Seconds(60)}, Seconds(10));
+  const std::uint64_t leader = replicas.Leader();
+  ASSERT_NE(replicas.FindReply<kv::CommandResult>(grant), nullptr);
+  EXPECT_TRUE(replicas.replica(leader).machine().FindLease({7}).has_value());
+  EXPECT_EQ(replicas.replica(leader).machine().rules(), raft::kOldestServedVersion);
+  replicas.Heal();
+  replicas.Run(Seconds(3));
+  EXPECT_EQ(replicas.replica(3).machine().rules(), raft::kRulesKnown);
+  EXPECT_EQ(replicas.replica(3).machine().Find("k").value().value.view(), "v");
 }
 
 // The log of a member of the first release, which cannot store what it says.
@@ -455,7 +484,7 @@ TEST(PoisonedLogTest, IsAppliedAndStoredOnceThatIsPossible) {
     replicas.Put(1, "k", "v");
   }
   EXPECT_GT(replicas.files(1).image.summary.applied_index, Index{3});
-  EXPECT_EQ(kv::ParseImage(replicas.files(1).image).keys.size(), 2u);
+  EXPECT_EQ(kv::Machine::FromImage(replicas.files(1).image).value().key_count(), 2u);
 }
 
 TEST(LimitsTest, ThatNothingCouldReachAreNamedWithTheHighestThatWorks) {
@@ -497,10 +526,6 @@ TEST(SessionsTest, CanBeListedAndClosed) {
     EXPECT_EQ(list(id)[0].id, opened.session);
   }
   const auto answer = replicas.Call(leader, kv::CloseSession{opened.session});
-  if (replicas.replica(leader).machine().rules() < 2) {
-    EXPECT_EQ(std::get<Refusal>(answer).reason, Reason::kNotReady);
-    return;
-  }
   EXPECT_EQ(std::get<kv::CommandResult>(answer), kv::CommandResult(kv::SessionClosed{true}));
   EXPECT_TRUE(list(leader).empty());
 }
@@ -525,21 +550,19 @@ TEST(ReplicaTest, AnIdleNodeHasNothingToDoUntilItsDeadline) {
   EXPECT_GT(effects.deadline, replicas.now() + Milliseconds(800));
 }
 
-TEST(CompressedEntryTest, IsReplicatedOnlyOnceTheClusterVersionAllowsIt) {
+TEST(CompressedEntryTest, StaysCompressedOnAllMembers) {
   const std::string value(5000, 'v');
   kv::Transact put = PutCommand("k", value);
   kv::CompressValues(put.transaction, kv::kCompressedBytesMin);
-  for (const bool is_upgraded : {false, true}) {
-    Replicas replicas(3, is_upgraded ? &WithIncarnations : nullptr);
-    const std::uint64_t leader = replicas.Leader();
-    replicas.Forward(is_upgraded ? leader % 3 + 1 : leader, put, Seconds(1));
-    replicas.Run(Seconds(1));
-    for (std::uint64_t id = 1; id <= 3; ++id) {
-      const kv::Version* const version = replicas.replica(id).machine().store().history().Find("k");
-      ASSERT_NE(version, nullptr);
-      EXPECT_EQ(version->is_compressed(), is_upgraded);
-      EXPECT_EQ(version->value(), value);
-    }
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Forward(leader % 3 + 1, put, Seconds(1));
+  replicas.Run(Seconds(1));
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    const kv::Version* const version = replicas.replica(id).machine().store().history().Find("k");
+    ASSERT_NE(version, nullptr);
+    EXPECT_TRUE(version->is_compressed());
+    EXPECT_EQ(version->value(), value);
   }
 }
 

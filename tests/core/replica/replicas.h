@@ -44,9 +44,7 @@ class Replicas {
     }
     for (std::uint64_t id = 1; id <= size; ++id) {
       config.raft.id = {id};
-      if (config.raft.incarnation != Incarnation()) {
-        config.raft.incarnation = {100 + id};
-      }
+      config.raft.incarnation = {100 + id};
       members_[{id}].config = config;
       members_[{id}].files.image.membership.membership = raft::MembershipOf(voters);
       Restart(id);
@@ -342,15 +340,12 @@ class Replicas {
   bool has_lost_value_ = false;
 };
 
-// Gives each member an incarnation, without which the cluster version is never raised.
-inline void WithIncarnations(ReplicaConfig& config) { config.raft.incarnation = {1}; }
-
 // Three replicas with a leader, at the latest cluster version.
 class ThreeReplicasTest : public testing::Test {
  protected:
   ThreeReplicasTest() { replicas_.Run(Seconds(2)); }
 
-  Replicas replicas_{3, WithIncarnations};
+  Replicas replicas_{3};
   const std::uint64_t leader_ = replicas_.Leader();
   const std::uint64_t follower_ = leader_ == 1 ? 2 : 1;
 };

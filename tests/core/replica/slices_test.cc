@@ -59,7 +59,6 @@ class SlicesTest : public testing::Test {
   Replica& leader() { return cluster_.replica(leader_); }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      WithIncarnations(config);
                       config.slice_units = kSlice;
                       config.checkpoint_entries = 4;
                       config.audits = true;

@@ -34,7 +34,6 @@ class SlowCheckpointTest : public testing::Test {
   bool Leads(std::uint64_t id) { return cluster_.replica(id).node().role() == Role::kLeader; }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      WithIncarnations(config);
                       config.raft.uncommitted_bytes_max = 1000;
                       config.checkpoint_entries = 1;
                       config.backlog_bytes_max = 500;
@@ -151,7 +150,6 @@ class WritePacingTest : public testing::Test {
   }
 
   Replicas cluster_{2, [](ReplicaConfig& config) {
-                      WithIncarnations(config);
                       config.checkpoint_entries = 1;
                       config.backlog_bytes_max = 16'000;
                     }};

@@ -17,7 +17,6 @@ namespace lockstep {
 namespace {
 
 void CacheNothing(ReplicaConfig& config) {
-  WithIncarnations(config);
   config.cache_bytes = 0;
   config.checkpoint_entries = 1;
   config.large_read_bytes = 100;
@@ -281,7 +280,6 @@ TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {
 
 TEST(IndexLimitTest, HistoryIsCompactedBeforePutsAreRefused) {
   Replicas single(1, [](ReplicaConfig& config) {
-    WithIncarnations(config);
     config.index_bytes_max = 8000;
     config.segment_bytes = 1000;
   });

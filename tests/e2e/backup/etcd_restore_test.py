@@ -261,23 +261,6 @@ def test_data_beside_member_is_never_replaced(member, snapshot):
     assert restart(member).contents() == NEWEST and not (directory / 'snap/db').is_file()
 
 
-def test_upgrade_and_rollback(cluster, member, snapshot, programs, old_programs):
-    """`old_programs` must be release 0.2."""
-    member.wipe()
-    for each in cluster:
-        restore(each, snapshot, peers=cluster)
-    cluster.start(programs=old_programs)
-    for step, release in enumerate((programs, old_programs, programs, old_programs, programs)):
-        put(member, 'k', str(step))
-        member.kill()
-        if release == old_programs:
-            member.ctl('downgrade', '--data-dir', member.data_dir)
-        if step == 3:
-            shutil.rmtree(member.data_dir / 'member')  # 0.2 ignores this, so the next upgrade must too
-        assert member.start(programs=release).contents() == {'k': str(step)}
-        assert not replaced(member) and not list(member.data_dir.glob('damaged-*'))
-
-
 def kill_at_each_rename(member, contents):
     """Kills a start at each rename(2) in turn. The next start must have `contents`."""
     before = member.data_dir.rename(member.directory / f'before-{contents["k"]}')

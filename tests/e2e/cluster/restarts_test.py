@@ -1,4 +1,4 @@
-"""Reads, leases and health reports across bootstraps, restarts and elections. --old-programs must be release 0.2."""
+"""Reads, leases and health reports across bootstraps, restarts and elections."""
 
 import json
 
@@ -86,47 +86,3 @@ def test_election_keeps_the_remaining_ttl(cluster):
     cluster.leader().stop()
     cluster.leader()
     assert 0 < ttl() <= 96
-
-
-@pytest.fixture
-def restore_with_0_2(new_cluster, old_programs):
-    def restore(members, values):
-        """Restores the members from the snapshot of a new cluster in which these values were put."""
-        old = new_cluster(programs=old_programs).start().leader()
-        for value in values:
-            old.cluster.put('k', value)
-        snapshot = old.save_snapshot()
-        for member in members:
-            old.ctl('snapshot', 'restore', snapshot, f'--data-dir={member.data_dir}', *member.bootstrap_flags())
-        old.kill()
-    return restore
-
-
-def expect_inconsistent(member):
-    member.wait_log('event=data-inconsistent', 20)
-    assert '[-]data_corruption' in member.request('GET', '/readyz').body
-    assert 'ALARM CORRUPT' in member.request('GET', '/health').body
-    assert 'CORRUPT' in member.request('POST', '/v3/maintenance/alarm', '{}').body
-    assert 'healthy' not in member.ctl('status', code=3).stdout
-
-
-def test_members_restored_from_three_snapshots_report_corruption(cluster, restore_with_0_2):
-    for member in cluster:
-        restore_with_0_2([member], [member.id])
-    start(cluster)
-    for member in cluster:
-        expect_inconsistent(member)
-        for response in (member.try_put('k'), json.loads(serializable_read(member).body)):
-            assert response['code'] == 14 and 'data is inconsistent' in response['message']
-
-
-def test_follower_restored_from_a_later_snapshot_refuses_reads(cluster, restore_with_0_2):
-    *majority, follower = cluster
-    restore_with_0_2(majority, ['monday'])
-    restore_with_0_2([follower], ['tuesday'] * 50)
-    start(majority)
-    cluster.put('k', 'new')
-    start([follower])
-    expect_inconsistent(follower)
-    assert follower.get('k') is False
-    assert serializable_read(follower).status == 503

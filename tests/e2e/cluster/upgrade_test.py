@@ -1,4 +1,4 @@
-"""Rolling upgrades and rollbacks under writes. scripts/try-upgrade passes an earlier release as --old-programs."""
+"""Rolling upgrades and rollbacks under writes. scripts/try-upgrade passes the previous release as --old-programs."""
 
 import contextlib
 import re
@@ -60,20 +60,11 @@ def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_p
     member.start().wait_value('w-0', '0')
 
 
-def test_usage_needs_only_one_upgraded_member(cluster):
-    leader = cluster.leader()
-    follower = next(member for member in cluster if member is not leader)
-    follower.stop()
-    follower.start().wait_value('before', 'x')
-    wait('usage', lambda: 'before' in cluster.ctl('usage', code=None).stdout)
-    assert cluster.leader() is leader
-
-
 def test_partial_upgrade_can_be_rolled_back(cluster, old_programs):
     with verified_writes(cluster) as writer:
         for member in cluster.members[:2]:
             switch_release(member, writer)
-        # The old release could read neither compressed entries nor a value file.
+        # The old release must read the compressed entries and the value file of this one.
         large = 'x' * 100_000
         for number in range(12):
             cluster.put(f'large-{number}', large)
@@ -81,17 +72,3 @@ def test_partial_upgrade_can_be_rolled_back(cluster, old_programs):
             switch_release(member, writer, roll_back_to=old_programs)
     for member in cluster:
         member.wait_value('large-11', large)
-
-
-def test_role_commands_advise_finishing_the_upgrade(cluster, old_version):
-    if not old_version.startswith(('lockstepd 0.1.', 'lockstepd 0.2.')):
-        pytest.skip('the old release has roles')
-    # A leader of 0.1 accepts no forwarded request, so the cause is unknown until doctor compares the versions.
-    old_leader_advice = 'lockstepctl doctor' if old_version.startswith('lockstepd 0.1.') else 'finish the upgrade'
-    new, old, _ = cluster
-    new.stop()
-    new.start()
-    for leader, advice in ((new, 'finish the upgrade'), (old, old_leader_advice)):
-        wait(f'a transfer to {leader}', lambda: cluster.leader().ctl_json('leader', 'transfer', leader.id)['ok'])
-        wait('the advice', lambda: advice in str(new.ctl_json('role', 'add', 'reader')))
-    wait('the advice from an old member', lambda: 'finish the upgrade' in str(old.ctl_json('role', 'list')))

@@ -163,14 +163,12 @@ def test_clients_leave_a_partitioned_member(new_cluster):
 def check_nested_calls(member, **variables):
     ctl = ['env', *(f'LOCKSTEP_{name}={value}' for name, value in variables.items()),
            f'LOCKSTEP_ENDPOINTS={member.client}', f'PATH={member.programs}:{os.environ["PATH"]}', 'lockstepctl']
-    script = ['sh', '-c', 'test "$LOCKSTEP_KEY" = "$LOCKSTEP_DATA_KEY" && lockstepctl get "$LOCKSTEP_KEY"']
+    script = ['sh', '-c', 'lockstepctl get "$LOCKSTEP_DATA_KEY"']
     assert run(*ctl, 'lock', 'outer', '--', 'lockstepctl', 'elect', 'inner', 'me', '--', *script).stdout == 'me\n'
     revision = run(*ctl, 'put', 'watched', 'v').stdout.split()[1]
     with Background(*ctl, 'watch', 'watched', '--revision', revision, '--', *script) as watch:
         wait('the command', lambda: watch.out or watch.logged('the command exited'))
         assert watch.out == ['v'], watch.err
-    if 'TLS_KEY' not in variables:  # a command may still name a key file of its own
-        run(*ctl, 'lock', 'outer', '--', 'env', 'LOCKSTEP_KEY=missing', 'lockstepctl', 'status', code=2)
 
 
 def test_lockstepctl_works_inside_a_command(member, new_cluster):
@@ -179,8 +177,7 @@ def test_lockstepctl_works_inside_a_command(member, new_cluster):
     secure.certificates.make('test')
     cert, key, other = (secure.directory / name for name in ('test.pem', 'test.key', 'other.key'))
     secure.start('--cert-file', cert, '--key-file', key, '--trusted-ca-file', cert, '--client-cert-auth', 'on')
-    check_nested_calls(secure[1], CACERT=cert, CERT=cert, KEY=key)
-    check_nested_calls(secure[1], CACERT=cert, CERT=cert, TLS_KEY=key, KEY='overridden')
+    check_nested_calls(secure[1], CACERT=cert, CERT=cert, TLS_KEY=key)
     run('openssl', 'genpkey', '-algorithm', 'ed25519', '-out', other)
     error = member.ctl('--cert', cert, '--key', other, 'get', 'a', code=2).stderr
     assert f'{other}: the key does not match the certificate in {cert}' in error

@@ -209,7 +209,7 @@ def test_watch_survives_a_killed_leader(cluster, ctl):
 
 
 def test_watch_runs_a_command(cluster, ctl):
-    script = 'read -r line; echo "$LOCKSTEP_EVENT|$LOCKSTEP_KEY|$LOCKSTEP_VALUE|$LOCKSTEP_PREVIOUS_VALUE|$line"'
+    script = 'read -r line; echo "$LOCKSTEP_EVENT|$LOCKSTEP_DATA_KEY|$LOCKSTEP_VALUE|$LOCKSTEP_PREVIOUS_VALUE|$line"'
     with cluster.ctl_background('watch', 'run', '--previous', '--', 'sh', '-c', script) as watch:
         wait('the watch', lambda: watch.logged('watching from'))
         ctl('put', 'run', '$(echo no) *')

@@ -79,14 +79,16 @@ def test_copy_does_not_disturb_the_original(member):
     assert key_count(member.restart()) == 2
 
 
-def test_downgrade_moves_the_log_back(new_cluster):
+def test_downgrade_keeps_the_log_in_its_directory(new_cluster):
     member, _ = cluster = new_cluster(2, ETCD_MODE)  # without its peer, the member stays at the first cluster version
     member.start('--wal-dir=wal').wait_log('serving client traffic')
     member.wait('the members file', lambda: size(member.node_dir, 'members'))
     member.kill()
     member.ctl('downgrade', '--data-dir', member.data_dir)
-    shutil.rmtree(member.directory / 'wal')
-    cluster.start()
+    assert any((member.directory / 'wal').iterdir()) and (member.data_dir / 'log.db').exists()
+    member.start('--wal-dir=wal', wait=False)
+    cluster[2].start()
+    cluster.leader()
     ok(member.try_put('k'))
     assert 'data-damaged' not in member.log(all_starts=True)
 

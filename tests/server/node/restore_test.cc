@@ -130,7 +130,7 @@ class RestoreTest : public testing::Test {
 // Returns a store with MVCC history, leases and a compaction.
 kv::LoggedMachine MachineWithHistory() {
   kv::LoggedMachine log;
-  log.SetRules(raft::kRulesWithHistory);
+  log.SetRules(raft::kOldestServedVersion);
   log.Open();
   const LeaseId lease{77};
   log.Apply(kv::GrantLease{lease, Milliseconds(90'500)});
@@ -248,8 +248,7 @@ TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{3});
   EXPECT_EQ(restored->keys, 2U);
-  EXPECT_EQ(Restored(options_.data_dir).membership.membership.rules,
-            raft::kRulesWithLargeRevisions);
+  EXPECT_EQ(Restored(options_.data_dir).membership.membership.rules, raft::kRulesKnown);
 }
 
 TEST_F(RestoreTest, KeepsAKeyWhoseLeaseIsMissing) {

@@ -412,10 +412,10 @@ TEST_F(WatchAnswersTest, FindsAnEndWithoutAReason) {
   EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {DeleteOfA()}}), "response-format");
 }
 
-// A lease of a second, which the third entry ends.
-TEST(LeaseEndsTest, FindsALeaseThatEndsTooEarlyOrTooLate) {
+// A lease of a second, which the last entry ends.
+TEST(LeaseEndsTest, FindsALeaseThatEndsTooEarly) {
   raft::Membership membership = raft::MembershipOf({kA});
-  membership.rules = raft::kRulesWithHistory;
+  membership.rules = raft::kOldestServedVersion;
   std::vector<raft::Entry> entries = {{.index = {1},
                                        .term = {1},
                                        .time = {},
@@ -423,7 +423,7 @@ TEST(LeaseEndsTest, FindsALeaseThatEndsTooEarlyOrTooLate) {
                                        .payload = Bytes(raft::EncodeMembership(membership))},
                                       Command(2, 1, kv::GrantLease{LeaseId{7}, Seconds(1)}),
                                       Put(3, 1, "then"),
-                                      Put(4, 1, "at last")};
+                                      Command(4, 1, kv::ExpireLeases{{LeaseId{7}}})};
   entries.back().time = {1'000'000'000};
   const auto broken = [&entries](Duration before, Duration at_end) {
     CanonicalLog log;
@@ -442,7 +442,6 @@ TEST(LeaseEndsTest, FindsALeaseThatEndsTooEarlyOrTooLate) {
   };
   EXPECT_EQ(broken(Milliseconds(999), Milliseconds(1'000)), "");
   EXPECT_EQ(broken(Milliseconds(500), Milliseconds(990)), "lease-expiry");
-  EXPECT_EQ(broken(Milliseconds(1'010), Milliseconds(1'020)), "lease-expiry");
 }
 
 TEST(DigestsTest, FindsReplicasThatDifferAtOneIndex) {

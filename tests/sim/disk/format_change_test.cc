@@ -1,172 +1,167 @@
 // Cuts the power at every disk operation of a format migration or downgrade. No data may be lost, and each file must be
-// in either the old or the new format.
+// in either the old or the new format. The old files are those that each release wrote (tests/data/formats/).
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <cstdint>
+#include <cstdio>
+#include <cstdlib>
 #include <functional>
+#include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "core/assert.h"
 #include "core/random.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"
 #include "storage/node_store.h"
-#include "tests/sim/disk/storage_workload.h"
-#include "tests/storage/models.h"
 
 namespace lockstep::sim {
 namespace {
 
-absl::Status Migrate(const std::string& vfs) {
-  return storage::NodeStore::Open("", vfs, kIdentity).status();
+// Returns the standard output of `tar OPTIONS ARCHIVE MEMBER`.
+std::string Tar(const std::string& options, const std::string& archive, const std::string& member) {
+  const char* const root = std::getenv("LOCKSTEP_SOURCE_ROOT");
+  const std::string command = absl::StrCat("tar ", options, " '", root == nullptr ? "." : root,
+                                           "/tests/data/formats/", archive, ".tar.xz' ", member);
+  FILE* const pipe = popen(command.c_str(), "r");
+  CORE_ASSERT(pipe != nullptr);
+  std::string output;
+  std::array<char, 4096> buffer{};
+  while (const std::size_t size = std::fread(buffer.data(), 1, buffer.size(), pipe)) {
+    output.append(buffer.data(), size);
+  }
+  EXPECT_EQ(pclose(pipe), 0) << command;
+  return output;
 }
-
-absl::Status Downgrade(const std::string& vfs, storage::Release release) {
-  absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs, kIdentity);
-  return files.ok() ? storage::LowerNodeFiles(*std::move(files), release) : files.status();
-}
-absl::Status DowngradeTo01(const std::string& vfs) { return Downgrade(vfs, storage::Release::k01); }
-absl::Status DowngradeTo02(const std::string& vfs) { return Downgrade(vfs, storage::Release::k02); }
 
 struct StoredFiles {
   raft::DurableState log;
   kv::Image image;
-  std::uint64_t log_format = 0;
-  std::uint64_t state_format = 0;
+  std::pair<std::uint64_t, std::uint64_t> formats;  // of log.db and state.db
 };
-
-StoredFiles ReadStoredFiles(Disk& disk) {
-  const Vfs vfs(disk, "read", Random(3));
-  absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs.name(), kIdentity);
-  if (!files.ok()) {
-    ADD_FAILURE() << files.status();
-    return {};
-  }
-  return {std::move(files->stored.log), std::move(files->stored.image), files->log.found_format(),
-          files->state.found_format()};
-}
 
 class FormatChangeTest : public ::testing::Test {
  protected:
-  FormatChangeTest() {
-    Random random(5);
-    while (image_.rows.size() < 30) {
-      image_ = storage::StateModel::DrawImage(random);
+  using Formats = decltype(StoredFiles::formats);
+  static constexpr Formats kCurrent{storage::kLogFormatVersion, storage::kStateFormatVersion};
+
+  // Copies the files of a node to the disk. Node 1 was stopped, and node 3 was killed.
+  void Load(Formats formats, std::uint64_t node) {
+    const std::string archive = absl::StrCat("log-", formats.first, "-state-", formats.second);
+    const std::string directory = absl::StrCat(node, "/");
+    disk_.Wipe();
+    for (const std::string& path : std::vector<std::string>(
+             absl::StrSplit(Tar("-tf", archive, directory), '\n', absl::SkipEmpty()))) {
+      if (path != directory) {
+        disk_.Replace(path.substr(directory.size()), Tar("-xOf", archive, path));
+      }
     }
-    const Vfs vfs(disk_, "make", Random(1));
-    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open("", vfs.name(), kIdentity);
-    EXPECT_TRUE(store.ok()) << store.status();
-    EXPECT_TRUE(store->state().Apply(storage::DeltaOf(image_)).ok());
-    storage::LogModel log;
-    while (log.state().entries.size() < 30) {
-      const raft::Write write = log.Draw(random);
-      log.Apply(write);
-      EXPECT_TRUE(store->log().Save({&write, 1}).ok());
+    const std::string& members = disk_.Content("members");
+    constexpr std::string_view kClusterLine = "\ncluster ";
+    identity_ = {{std::stoull(members.substr(members.find(kClusterLine) + kClusterLine.size()))},
+                 {node}};
+    ASSERT_EQ(Read(disk_).formats, formats);
+  }
+
+  absl::Status Migrate(Disk& disk) const {
+    const Vfs vfs(disk, "migrate", Random(2));
+    return storage::NodeStore::Open("", vfs.name(), identity_).status();
+  }
+
+  absl::Status Downgrade(Disk& disk) const {
+    const Vfs vfs(disk, "downgrade", Random(2));
+    absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs.name(), identity_);
+    return files.ok() ? storage::LowerNodeFiles(*std::move(files)) : files.status();
+  }
+
+  StoredFiles Read(Disk& disk) const {
+    const Vfs vfs(disk, "read", Random(3));
+    absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs.name(), identity_);
+    if (!files.ok()) {
+      ADD_FAILURE() << files.status();
+      return {};
     }
-    log_ = log.state();
+    return {std::move(files->stored.log),
+            std::move(files->stored.image),
+            {files->log.found_format(), files->state.found_format()}};
   }
 
   // Runs `change` on copies of the disk, cutting the power one operation later each time, until it completes.
-  void CutPowerEverywhere(const std::function<absl::Status(const std::string&)>& change) {
-    const StoredFiles before = ReadStoredFiles(disk_);
+  void CutPowerEverywhere(const std::function<absl::Status(Disk&)>& change, Formats result) {
+    const StoredFiles before = Read(disk_);
+    ASSERT_FALSE(before.image.rows.empty());
     int cuts = 0;
     bool was_cut = true;
     for (std::uint64_t nth = 1; was_cut; ++nth) {
       const std::unique_ptr<Disk> disk = disk_.Clone();
       disk->CutPowerAt(nth);
-      {
-        const Vfs vfs(*disk, "change", Random(2));
-        const absl::Status status = change(vfs.name());
-        was_cut = disk->crashed();
-        EXPECT_TRUE(was_cut || status.ok()) << status;
-      }
+      const absl::Status status = change(*disk);
+      was_cut = disk->crashed();
+      EXPECT_TRUE(was_cut || status.ok()) << status;
       cuts += was_cut ? 1 : 0;
       for (const CrashMode mode : {CrashMode::kDropAll, CrashMode::kKeepAll, CrashMode::kRandom}) {
         const std::unique_ptr<Disk> crashed = disk->Clone();
         Random random(nth);
         crashed->Crash(random, mode);
         crashed->StartProcess();
-        const StoredFiles stored = ReadStoredFiles(*crashed);
-        ASSERT_EQ(stored.image, image_) << "cut at change " << nth;
-        ASSERT_EQ(stored.log, log_) << "cut at change " << nth;
-        ASSERT_TRUE(was_cut || stored.state_format != before.state_format);
-        ASSERT_TRUE(was_cut || (stored.log_format == 2) == (stored.state_format == 3));
+        const StoredFiles stored = Read(*crashed);
+        ASSERT_TRUE(stored.image == before.image) << "cut at change " << nth;
+        ASSERT_TRUE(stored.log == before.log) << "cut at change " << nth;
+        ASSERT_TRUE(was_cut || stored.formats == result);
       }
     }
     EXPECT_GT(cuts, 10);
   }
 
+  void ExpectSafeMigration(Formats formats, std::uint64_t node) {
+    Load(formats, node);
+    CutPowerEverywhere([this](Disk& disk) { return Migrate(disk); }, kCurrent);
+    ASSERT_EQ(Migrate(disk_), absl::OkStatus());
+    EXPECT_FALSE(disk_.Exists("state.db-blocks"));
+  }
+
   Disk disk_;
-  kv::Image image_;
-  raft::DurableState log_;
+  storage::Identity identity_;
 };
 
-TEST_F(FormatChangeTest, DowngradeLosesNothing) { CutPowerEverywhere(DowngradeTo01); }
+TEST_F(FormatChangeTest, MigrationFromRelease01LosesNothing) { ExpectSafeMigration({2, 3}, 1); }
+TEST_F(FormatChangeTest, MigrationFromRelease02LosesNothing) { ExpectSafeMigration({4, 6}, 1); }
+TEST_F(FormatChangeTest, MigrationFromRelease03LosesNothing) { ExpectSafeMigration({4, 7}, 1); }
+TEST_F(FormatChangeTest, MigrationFromRelease04LosesNothing) { ExpectSafeMigration({4, 8}, 3); }
 
-TEST_F(FormatChangeTest, MigrationLosesNothing) {
-  ASSERT_EQ(DowngradeTo01(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
-  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 3u);
-  EXPECT_EQ(ReadStoredFiles(disk_).log_format, 2u);
-  CutPowerEverywhere(Migrate);
+TEST_F(FormatChangeTest, MigrationOfAKilledNodeLosesNothing) { ExpectSafeMigration({2, 3}, 3); }
+
+TEST_F(FormatChangeTest, ChangesFromAndToThePreviousReleaseLoseNothing) {
+  constexpr Formats kPrevious{4, 9};
+  ExpectSafeMigration(kPrevious, 3);
+  CutPowerEverywhere([this](Disk& disk) { return Downgrade(disk); }, kPrevious);
 }
 
-TEST_F(FormatChangeTest, ChangesToAndFromRelease02LoseNothing) {
-  CutPowerEverywhere(DowngradeTo02);
-  ASSERT_EQ(DowngradeTo02(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
-  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 6u);
-  CutPowerEverywhere(Migrate);
-  CutPowerEverywhere(DowngradeTo01);
-  const Vfs vfs(disk_, "migrate", Random(1));
-  ASSERT_EQ(Migrate(vfs.name()), absl::OkStatus());
-  EXPECT_FALSE(disk_.Exists("state.db-blocks"));
-}
-
-TEST_F(FormatChangeTest, ChangesToAndFromRelease05LoseNothing) {
-  const auto downgrade = [](const std::string& vfs) {
-    return Downgrade(vfs, storage::Release::k05);
-  };
-  EXPECT_GT(ReadStoredFiles(disk_).state_format, 9U);  // or 0.5 takes the files for corrupt
-  CutPowerEverywhere(downgrade);
-  ASSERT_EQ(downgrade(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
-  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 9U);
-  CutPowerEverywhere(Migrate);
-}
-
-TEST_F(FormatChangeTest, ChangesToAndFromRelease04LoseNothing) {
-  const auto downgrade = [](const std::string& vfs) {
-    return Downgrade(vfs, storage::Release::k04);
-  };
-  EXPECT_GT(ReadStoredFiles(disk_).state_format, 8U);  // or 0.4 takes the files for corrupt
-  CutPowerEverywhere(downgrade);
-  ASSERT_EQ(downgrade(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
-  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 8U);
-  CutPowerEverywhere(Migrate);
-}
-
-TEST_F(FormatChangeTest, ChangesToAndFromRelease03LoseNothing) {
-  const auto downgrade = [](const std::string& vfs) {
-    return Downgrade(vfs, storage::Release::k03);
-  };
-  CutPowerEverywhere(downgrade);
-  ASSERT_EQ(downgrade(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
-  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 7u);
-  CutPowerEverywhere(Migrate);
-  CutPowerEverywhere(DowngradeTo02);
-}
-
-TEST_F(FormatChangeTest, DowngradeFailsAfterAClusterVersionUpgrade) {
-  const Vfs vfs(disk_, "change", Random(1));
+TEST_F(FormatChangeTest, DowngradeFailsOnceTheLogHasAHigherClusterVersion) {
+  Load({4, 7}, 1);
+  const StoredFiles stored = Read(disk_);
+  raft::Membership raised = stored.image.membership.membership;
+  raised.rules = raft::kRulesKnown;
+  raft::Entry entry = stored.log.entries.back();
+  entry.index = entry.index.Next();
+  entry.kind = raft::EntryKind::kMembership;
+  entry.payload = Bytes(raft::EncodeMembership(raised));
   {
-    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open("", vfs.name(), kIdentity);
+    const Vfs vfs(disk_, "append", Random(1));
+    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open("", vfs.name(), identity_);
     ASSERT_TRUE(store.ok()) << store.status();
-    kv::Delta delta{.summary = image_.summary, .membership = storage::SomeMembership()};
-    ASSERT_TRUE(store->state().Apply(delta).ok());
+    const raft::Write write{.id = {1}, .entries = {entry}};
+    ASSERT_EQ(store->log().Save({&write, 1}), absl::OkStatus());
   }
-  EXPECT_TRUE(absl::IsFailedPrecondition(DowngradeTo01(vfs.name())));
-  EXPECT_EQ(ReadStoredFiles(disk_).image.rows, image_.rows);
-  EXPECT_EQ(ReadStoredFiles(disk_).log_format, storage::kLogFormatVersion)
-      << "neither file was changed";
+  EXPECT_TRUE(absl::IsFailedPrecondition(Downgrade(disk_)));
+  EXPECT_EQ(Read(disk_).formats, kCurrent);
 }
 
 }  // namespace

@@ -33,7 +33,7 @@ class ValueFilesTest : public testing::Test {
   static constexpr std::uint64_t kFileBytesMin = 3000;
 
   ValueFilesTest() {
-    logged_.SetRules(raft::kRulesWithValueFiles);
+    logged_.SetRules(raft::kOldestServedVersion);
     EXPECT_EQ(Open(), absl::OkStatus());
   }
 
@@ -199,11 +199,8 @@ TEST_F(ValueFilesTest, PlainAndCompressedValuesRoundTripThroughManyFiles) {
   ExpectIntactAfterRestart();
 }
 
-TEST_F(ValueFilesTest, NeedALargeCheckpointAndTheClusterVersion) {
+TEST_F(ValueFilesTest, NeedALargeCheckpoint) {
   Store(Overwrite(0, 1, kFileBytesMin - 1));
-  kv::Delta old = Overwrite(0, 20, 2000);
-  old.membership.membership.rules = raft::kRulesOfRelease03;
-  Store(old);
   EXPECT_EQ(Files(), Numbers{});
 }
 
@@ -388,14 +385,6 @@ TEST_F(ValueFilesTest, AStartDiscardsASnapshotThatHasFilledTheDisk) {
     ASSERT_EQ(next->TakeStored().received, raft::ReceivedParts());
     ASSERT_GT(disk->room() + next->state().Space().value().reusable_bytes, 800'000U);
   }
-}
-
-TEST_F(ValueFilesTest, PreventADowngradeToRelease03) {
-  Store(Overwrite(0, 20, 2000));
-  store_.reset();
-  EXPECT_TRUE(absl::IsFailedPrecondition(storage::LowerNodeFiles(
-      storage::LockNodeFiles("", vfs_.name(), kIdentity).value(), storage::Release::k03)));
-  ExpectIntactAfterRestart();
 }
 
 TEST_F(ValueFilesTest, APowerCutLosesNothing) {

@@ -16,11 +16,6 @@ namespace {
 
 class KeptRepliesTest : public testing::Test {
  protected:
-  void SetClusterVersion(std::uint32_t version) {
-    sessions_.SetRules(version);
-    oracle_.SetClusterVersion(version);
-  }
-
   void Advance(Duration time) {
     now_.value += static_cast<std::uint64_t>(time.ns);
     sessions_.EndExpired(now_);
@@ -88,7 +83,6 @@ TEST_F(KeptRepliesTest, LimitsReplyBytesPerSession) {
 }
 
 TEST_F(KeptRepliesTest, EvictsRepliesOfIdleSessionsFirst) {
-  SetClusterVersion(2);
   const Bytes large(std::string(4 << 20, 'x'));
   std::vector<SessionId> sessions;
   for (int i = 0; i < 17; ++i) {
@@ -101,7 +95,6 @@ TEST_F(KeptRepliesTest, EvictsRepliesOfIdleSessionsFirst) {
 }
 
 TEST_F(KeptRepliesTest, EvictsUnusedSessionsAtTheLimit) {
-  SetClusterVersion(2);
   const SessionId written = *Open();
   ASSERT_EQ(Submit(written, 1, 0, {}), std::nullopt);
   const SessionId unwritten = *Open();
@@ -122,9 +115,6 @@ TEST_F(KeptRepliesTest, ModelAgreesOnRandomCommands) {
   std::vector<SessionId> sessions = {*Open()};
   std::size_t refused = 0;
   for (int step = 0; step < 4000; ++step) {
-    if (step == 1000) {
-      SetClusterVersion(2);
-    }
     if (random.Chance(1, 50)) {
       sessions.push_back(*Open(Seconds(random.Between(1, 30))));
     }

@@ -1,4 +1,4 @@
-// Tests clusters whose machines have run standalone before, or start with release 0.1.
+// Tests clusters whose machines have run standalone before, or start with the previous release.
 
 #include <gtest/gtest.h>
 
@@ -6,9 +6,8 @@
 #include <optional>
 #include <string>
 
-#include "core/kv/codec.h"
 #include "core/raft/membership.h"
-#include "sim/machine/first_release.h"
+#include "sim/machine/previous_release.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
@@ -86,20 +85,19 @@ std::uint32_t VersionAfterUpgradeOf(std::uint64_t upgraded) {
   world.Run(std::nullopt);
   EXPECT_EQ(world.probes().Of(Probe::kUpgraded), upgraded);
   const raft::Membership& members = world.judge().committed_membership();
-  EXPECT_EQ(members.origin != Origin(), members.rules == raft::kRulesKnown);
   return members.rules;
 }
 
 TEST(BootstrapTest, ClusterVersionRisesOnceAllNodesAreUpgraded) {
-  EXPECT_EQ(VersionAfterUpgradeOf(0), 1U);
-  EXPECT_EQ(VersionAfterUpgradeOf(2), 1U);
+  EXPECT_EQ(VersionAfterUpgradeOf(0), raft::kOldestServedVersion);
+  EXPECT_EQ(VersionAfterUpgradeOf(2), raft::kOldestServedVersion);
   EXPECT_EQ(VersionAfterUpgradeOf(3), raft::kRulesKnown);
 }
 
-// Returns the property that is violated if a member of release 0.1 receives `body`, or "".
+// Returns the property that is violated if a member of the previous release receives `body`, or "".
 std::string BrokenBy(raft::Body body) {
   return Broken([&] {
-    CheckFirstReleaseReads(
+    CheckPreviousReleaseReads(
         {.cluster = kCluster, .from = {1}, .to = {2}, .term = {1}, .body = std::move(body)});
   });
 }
@@ -111,22 +109,16 @@ raft::Body AppendOf(raft::EntryKind kind, const std::string& payload) {
   return append;
 }
 
-TEST(BootstrapTest, DetectsMessagesThatRelease01CannotRead) {
+TEST(BootstrapTest, DetectsMessagesThatThePreviousReleaseCannotRead) {
   constexpr char kProperty[] = "compatibility";
   raft::Membership members = raft::MembershipOf({{1}, {2}});
   const auto membership = [&] {
     return BrokenBy(AppendOf(raft::EntryKind::kMembership, raft::EncodeMembership(members)));
   };
+  members.rules = raft::kOldestServedVersion;
   EXPECT_EQ(membership(), "");
-  members.proposed_origin = {5};
+  members.rules = raft::kRulesKnown;
   EXPECT_EQ(membership(), kProperty);
-  const auto command = [](const kv::Command& value) {
-    return BrokenBy(AppendOf(raft::EntryKind::kCommand, kv::EncodeCommand(value)));
-  };
-  EXPECT_EQ(command(kv::OpenSession{Seconds(1)}), "");
-  EXPECT_EQ(command(kv::CloseSession{.session = {7}}), kProperty);
-  EXPECT_EQ(BrokenBy(raft::Refused{.reason = raft::Refused::Reason::kForgotten}), "");
-  EXPECT_EQ(BrokenBy(raft::Refused{.reason = raft::Refused::Reason::kOtherCluster}), kProperty);
 }
 
 }  // namespace

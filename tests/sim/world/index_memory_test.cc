@@ -35,7 +35,6 @@ TEST(IndexMemoryTest, CountsWhatItAllocates) {
     const HeapScope scope(&heap);
     kv::Store store;
     store.KeepHistory();
-    store.SetRules(raft::kRulesWithLargeRevisions);
     store.Execute(kv::GrantLease{.lease = {1}, .time_to_live = Seconds(60)}, Index{1}, {});
     for (std::uint64_t i = 0; i < shape.keys * shape.versions; ++i) {
       const std::string key =

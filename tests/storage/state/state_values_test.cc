@@ -213,27 +213,28 @@ TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
   EXPECT_EQ(store_->TakeStored().image, logged_.machine.ToImage());
 }
 
-TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
+TEST_F(StateValuesTest, SnapshotsOfAnyClusterVersionAreCompressed) {
   std::uint64_t view = 0;
-  for (const std::uint32_t version : {raft::kRulesOfRelease02, raft::kRulesKnown}) {
+  for (const std::uint32_t version : {1U, raft::kRulesKnown}) {
     logged_.SetRules(version);
     Put("key", std::string(100'000, 'v'));
     Checkpoint();
     const raft::SnapshotPart chunk =
         state().ReadPart({.peer = {1}, .view = ++view, .offset = 0, .bytes_max = 1 << 20}).value();
-    EXPECT_EQ(chunk.data.size() < 1000, version == raft::kRulesKnown);
+    EXPECT_LT(chunk.data.size(), 1000U);
     std::string error;
     EXPECT_EQ(UnpackChunk(chunk, &error), logged_.machine.ToImage()) << error;
   }
 }
 
 TEST_F(StateValuesTest, ASnapshotChunkOfSmallRowsStaysWithinItsLimit) {
-  logged_.SetRules(raft::kRulesOfRelease02);  // uncompressed
   for (int i = 0; i < 2000; ++i) Put(std::to_string(i), "");
   Checkpoint();
   const raft::SnapshotPart chunk =
       state().ReadPart({.peer = {1}, .view = 1, .offset = 0, .bytes_max = 10'000}).value();
-  EXPECT_NEAR(static_cast<double>(chunk.data.size()), 10'000, 500);
+  std::string plain;
+  ASSERT_TRUE(Decompress(chunk.data.view(), 1 << 20, &plain));
+  EXPECT_NEAR(static_cast<double>(plain.size()), 10'000, 500);
 }
 
 TEST(CompressionTest, RejectsTruncatedOrOversizedFrames) {

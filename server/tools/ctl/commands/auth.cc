@@ -59,17 +59,6 @@ std::optional<net::Error> SendAuthChange(const kv::AuthChange& change,
   CORE_ASSERT(false);
 }
 
-Printed PrintAuthFailure(net::Error error, bool json) {
-  // During a rolling upgrade, the leader returns etcd's text, or the second one if it runs release 0.2.
-  if (absl::StrContains(error.text, "not capable") ||
-      absl::StrContains(error.text, "it is no command")) {
-    error.text += "; users and roles need release 0.3 on all members: finish the upgrade first";
-  } else if (error.cause == net::ErrorCause::kUnimplemented) {
-    error.text += "; users and roles need release 0.3: if a member is older, finish the upgrade";
-  }
-  return PrintIncomplete(error, /*had_effect=*/false, json);
-}
-
 Printed PrintNames(const char* field, const google::protobuf::RepeatedPtrField<std::string>& names,
                    bool json) {
   Printed printed;
@@ -139,7 +128,7 @@ class AuthChangeCommand : public Command {
   Printed Run(const Context& context) override {
     if (const std::optional<net::Error> error =
             SendAuthChange(change_, password_, *context.client)) {
-      return PrintAuthFailure(*error, context.json);
+      return PrintIncomplete(*error, /*had_effect=*/false, context.json);
     }
     return context.json ? PrintJson(OkJson()) : PrintLine("ok");
   }
@@ -231,7 +220,8 @@ class AuthQueryCommand final : public Command {
     const bool json = context.json;
     const auto print = [json](const auto& outcome, auto print_value) {
       const std::optional<net::Error> error = outcome.error();
-      return error ? PrintAuthFailure(*error, json) : print_value(outcome.value(), json);
+      return error ? PrintIncomplete(*error, /*had_effect=*/false, json)
+                   : print_value(outcome.value(), json);
     };
     const auto print_roles = [](const auto& response, bool as_json) {
       return PrintNames("roles", response.roles(), as_json);

@@ -1,18 +1,12 @@
-// `lockstepctl downgrade`: prepares a stopped node's files for the oldest release that its cluster allows.
+// `lockstepctl downgrade`: prepares a stopped node's files for the previous release.
 
 #include <CLI/CLI.hpp>
-#include <algorithm>
-#include <cstdint>
-#include <optional>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/raft/membership.h"
-#include "core/stored_state.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/datadir/wal_directory.h"
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
@@ -22,18 +16,7 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// Returns the highest cluster version in the data or the log, committed or not.
-std::uint32_t ClusterVersionIn(const StoredState& stored) {
-  std::uint32_t version = stored.image.membership.membership.rules;
-  for (const raft::Entry& entry : stored.log.entries) {
-    if (entry.kind == raft::EntryKind::kMembership) {
-      const std::optional<raft::Membership> membership =
-          raft::DecodeMembership(entry.payload.view());
-      version = std::max(version, membership ? membership->rules : raft::kRulesKnown);
-    }
-  }
-  return version;
-}
+constexpr char kPreviousRelease[] = "0.5";
 
 class DowngradeCommand final : public Command {
  public:
@@ -59,13 +42,13 @@ class DowngradeCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    const absl::StatusOr<std::string> release = Downgrade();
-    if (!release.ok()) {
-      return PrintInvalid(release.status(), context.json);
+    if (const absl::Status status = Downgrade(); !status.ok()) {
+      return PrintInvalid(status, context.json);
     }
-    return PrintLine(context.json ? absl::StrCat("{\"ok\": true, \"release\": \"", *release, "\"}")
-                                  : absl::StrCat("done: lockstepd ", *release,
-                                                 " can be started on ", data_dir_));
+    return PrintLine(
+        context.json
+            ? absl::StrCat("{\"ok\": true, \"release\": \"", kPreviousRelease, "\"}")
+            : absl::StrCat("done: lockstepd ", kPreviousRelease, " can be started on ", data_dir_));
   }
 
  private:
@@ -78,46 +61,20 @@ class DowngradeCommand final : public Command {
         storage::NodeFiles files,
         storage::LockNodeFiles(directory.string(), "", identity, storage::Expect::kFiles,
                                storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
-    const std::uint32_t version = ClusterVersionIn(files.stored);
-    if (version > raft::kRulesOfRelease05) {
+    if (const absl::Status status = storage::CheckMayLower(files.stored); !status.ok()) {
       return absl::FailedPreconditionError(
-          absl::StrCat(data_dir_, ": the cluster is at version ", version,
-                       ", which releases 0.1 to 0.5 cannot read. To roll back, restore a "
-                       "snapshot with the older release"));
+          absl::StrCat(data_dir_, ": ", std::string(status.message()),
+                       ". To roll back, restore a snapshot with that release"));
     }
     return files;
   }
 
-  // Returns the oldest release that can open the directory now.
-  absl::StatusOr<std::string> Downgrade() const {
+  absl::Status Downgrade() const {
     LOCKSTEP_RETURN_IF_ERROR(FinishMoveIntoMember(SystemFileSystem(), data_dir_));
     LOCKSTEP_RETURN_IF_ERROR(LockIfOldEnough().status());
     LOCKSTEP_RETURN_IF_ERROR(MoveOutOfMember(SystemFileSystem(), data_dir_));
-    {
-      LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
-      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease05) {
-        LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k05));
-        return "0.5";
-      }
-      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease04) {
-        LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k04));
-        return "0.4";
-      }
-      if (ClusterVersionIn(files.stored) == raft::kRulesOfRelease03) {
-        LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k03));
-        return "0.3";
-      }
-    }
-    // Older releases do not support wal-dir.
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        storage::NodeFiles files,
-        LockAndMoveLogBack(SystemFileSystem(), data_dir_, {}, [&] { return LockIfOldEnough(); }));
-    if (ClusterVersionIn(files.stored) >= raft::kRulesWithOrigin) {
-      LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
-      return "0.2";
-    }
-    LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files)));
-    return "0.1";
+    LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockIfOldEnough());
+    return storage::LowerNodeFiles(std::move(files));
   }
 
   std::string data_dir_;
@@ -131,8 +88,8 @@ class DowngradeCommand final : public Command {
 void AddDowngrade(CLI::App& app, CommandSet& commands) {
   commands.Add<DowngradeCommand>(
       app, "downgrade",
-      "Prepare a stopped node for a rollback, and print the oldest release that can open its "
-      "files: 0.1 to 0.5. Possible while one member still runs that release.");
+      "Prepare a stopped node for a rollback to the previous release. Possible while one member "
+      "still runs that release.");
 }
 
 }  // namespace lockstep::server::ctl

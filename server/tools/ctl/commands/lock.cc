@@ -106,7 +106,7 @@ class Holder {
   }
 
   Printed RunProgram(const net::Lock& lock) {
-    Program::Variables variables = KeyVariables(lock.key());
+    Program::Variables variables = {{"LOCKSTEP_DATA_KEY", lock.key()}};
     variables.emplace_back("LOCKSTEP_LEASE", LeaseDigits(lock.lease().id()));
     variables.emplace_back("LOCKSTEP_REVISION", std::to_string(RevisionOf(lock)));
     const absl::StatusOr<int> status = RunJob(
@@ -163,7 +163,7 @@ class HoldCommand final : public CommandWithOptions<HoldOptions> {
         "Without a command, the key is printed and held until SIGINT (Ctrl-C) or SIGTERM. A "
         "command "
         "runs without a shell, and its exit status is returned. Its environment has "
-        "LOCKSTEP_DATA_KEY (also as LOCKSTEP_KEY), LOCKSTEP_LEASE (for put --lease) and "
+        "LOCKSTEP_DATA_KEY, LOCKSTEP_LEASE (for put --lease) and "
         "LOCKSTEP_REVISION, a fencing token that is higher for each holder.\n\n"
         "The key is held until the command and its background processes have exited. Signals are "
         "forwarded to all of them. If the lease cannot be renewed, they get SIGTERM when a quarter "

@@ -126,7 +126,7 @@ std::vector<std::string> EndpointRow(const EndpointStatus& response) {
           DescribeHealth(status)};
 }
 
-// Members compare their digests only now and then, and those of older releases report no difference.
+// Members compare their digests only now and then.
 std::vector<EndpointStatus> WithDigestsCompared(std::vector<EndpointStatus> responses) {
   for (EndpointStatus& response : responses) {
     if (!response.status) {
@@ -145,7 +145,7 @@ std::vector<EndpointStatus> WithDigestsCompared(std::vector<EndpointStatus> resp
   return responses;
 }
 
-// A follower does not know of uncommitted entries that it lacks, and one of release 0.4 or earlier reports no lag.
+// A follower does not know of uncommitted entries that it lacks.
 std::vector<EndpointStatus> WithLagSeenBy(const ClusterView& view,
                                           std::vector<EndpointStatus> responses) {
   for (EndpointStatus& response : responses) {

@@ -127,15 +127,8 @@ class UsageCommand final : public Command {
     if (const std::string stale = DescribeStaleness(*survey.View()); !stale.empty()) {
       Log("warning: " + stale);
     }
-    net::Outcome<v1::UsageResponse> usage = context.client->Usage(survey.ViewEndpoint(), request_);
-    for (const EndpointStatus& other : survey.responses) {  // the leader may run an earlier release
-      const std::optional<net::Error> error = usage.error();
-      if (error && error->cause == net::ErrorCause::kUnimplemented && other.status &&
-          survey.StatusOf(other.status->node_id()) == &*other.status &&
-          DescribeStaleness(*other.status).empty()) {
-        usage = context.client->Usage(other.endpoint, request_);
-      }
-    }
+    const net::Outcome<v1::UsageResponse> usage =
+        context.client->Usage(survey.ViewEndpoint(), request_);
     if (const std::optional<net::Error> error = usage.error();
         error && error->kind == net::ErrorKind::kDeadline) {
       Log("the scan takes about a second for each million keys and versions: raise --timeout");

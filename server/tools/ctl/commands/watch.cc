@@ -54,7 +54,7 @@ std::string EventText(const mvccpb::Event& event) {
 
 Program::Variables VariablesOf(const mvccpb::Event& event) {
   const mvccpb::KeyValue& current = event.kv();
-  Program::Variables variables = KeyVariables(current.key());
+  Program::Variables variables = {{"LOCKSTEP_DATA_KEY", current.key()}};
   variables.emplace_back("LOCKSTEP_EVENT", NameOf(event));
   variables.emplace_back("LOCKSTEP_REVISION", std::to_string(current.mod_revision()));
   if (event.type() != mvccpb::Event::DELETE) {
@@ -117,10 +117,8 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
         "leader. "
         "Each line holds: revision, put or delete, key, value.\n\n"
         "The command after -- runs once for each event, sequentially and without a shell. Its "
-        "environment has LOCKSTEP_EVENT (put or delete), LOCKSTEP_REVISION, LOCKSTEP_DATA_KEY "
-        "(also "
-        "as LOCKSTEP_KEY), LOCKSTEP_VALUE and, with --previous, LOCKSTEP_PREVIOUS_VALUE. A "
-        "variable "
+        "environment has LOCKSTEP_EVENT (put or delete), LOCKSTEP_REVISION, LOCKSTEP_DATA_KEY, "
+        "LOCKSTEP_VALUE and, with --previous, LOCKSTEP_PREVIOUS_VALUE. A variable "
         "is omitted if the environment cannot hold it (128 KiB, a zero byte); standard input "
         "always "
         "has the whole event, as a line of --json.");

@@ -18,7 +18,7 @@ Findings CheckMembers(const Survey& survey);
 
 // Checks the quorum, and finds members that are unreachable or lag.
 // A member lags if it or its leader says so. A voter also does if, in `latest`, it lacks entries that were committed in
-// `first`: that covers a lag that has just begun, and members of release 0.4 and earlier.
+// `first`: that covers a lag that has just begun.
 Findings CheckAvailability(const Survey& first, const Survey& latest);
 
 // Returns the findings in `latest`, critical ones first. The earlier survey `first` is the baseline for lag.

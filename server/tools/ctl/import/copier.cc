@@ -253,19 +253,9 @@ class Copier {
             {std::min(static_cast<std::uint64_t>(mark_.revision), kv::kAdvanceRevisionMax.value)},
             {.unix_time = environment.UnixTime(), .random = environment.RandomNumber()})
             .value);
-    const std::optional<net::Error> error =
-        target_.AdvanceRevision({static_cast<std::uint64_t>(revision)}).error();
-    advances_revision_ = !error || (error->kind != net::ErrorKind::kNotReady &&
-                                    error->cause != net::ErrorCause::kUnimplemented);
-    if (advances_revision_ && !Succeeded(error)) {
+    if (!Succeeded(target_.AdvanceRevision({static_cast<std::uint64_t>(revision)}).error())) {
       console_.Log("cannot advance the revision; --keep-history imports without that");
       return false;
-    }
-    if (!advances_revision_) {
-      console_.Log(
-          "warning: the target cannot advance its revision until all members run Lockstep 0.3. "
-          "Revisions may go backwards: clients must discard those of the source");
-      return true;
     }
     mark_.advanced_to = revision;
     return Write();

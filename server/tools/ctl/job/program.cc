@@ -65,16 +65,6 @@ int MemoryFileWith(std::string_view text) {
   return file;
 }
 
-constexpr char kKeyVariable[] = "LOCKSTEP_KEY";
-constexpr char kDataKeyVariable[] = "LOCKSTEP_DATA_KEY";
-// Not LOCKSTEP_TLS_KEY, which would override a LOCKSTEP_KEY that the command sets itself.
-constexpr char kSavedKeyVariable[] = "LOCKSTEP_SAVED_TLS_KEY";
-
-std::string VariableOrEmpty(const char* name) {
-  const char* const value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
-
 }  // namespace
 
 absl::StatusOr<Program> Program::Start(const std::vector<std::string>& command,
@@ -129,16 +119,6 @@ int Program::Wait() const {
     }
   }
   return ShellStatus(status);
-}
-
-Program::Variables KeyVariables(const std::string& key) {
-  return {{kKeyVariable, key}, {kDataKeyVariable, key}, {kSavedKeyVariable, TlsKeyOfKeyVariable()}};
-}
-
-std::string TlsKeyOfKeyVariable() {
-  // Both are unset if the key does not fit into an environment.
-  const bool replaced = VariableOrEmpty(kKeyVariable) == VariableOrEmpty(kDataKeyVariable);
-  return VariableOrEmpty(replaced ? kSavedKeyVariable : kKeyVariable);
 }
 
 }  // namespace lockstep::server::ctl

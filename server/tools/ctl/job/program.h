@@ -42,15 +42,6 @@ class Program {
   const pid_t pid_;
 };
 
-// LOCKSTEP_KEY has two meanings: the TLS key file that lockstepctl reads, and the key that a command of
-// `lock`, `elect` or `watch` receives. It has the second one while it equals LOCKSTEP_DATA_KEY.
-//
-// Returns the variables that pass `key` to a command, and preserve the TLS key file for a nested lockstepctl.
-Program::Variables KeyVariables(const std::string& key);
-
-// Returns the TLS key file that LOCKSTEP_KEY names, or named before KeyVariables() replaced it; "" if none.
-std::string TlsKeyOfKeyVariable();
-
 }  // namespace lockstep::server::ctl
 
 #endif  // LOCKSTEP_SERVER_TOOLS_CTL_JOB_PROGRAM_H_
