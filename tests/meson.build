@@ -85,6 +85,9 @@ test('mutants', debian_python, args : [pytest_args, files('repo/mutants_test.py'
 test('mutant refit', debian_python, args : [pytest_args, files('repo/mutant_refit_test.py')],
   protocol : 'tap', timeout : 480)
 
+test('old versions', debian_python, args : [pytest_args, files('repo/old_versions_test.py')],
+  protocol : 'tap', timeout : 480)
+
 test('counting', debian_python, args : [pytest_args, files('repo/counting_test.py')],
   protocol : 'tap', timeout : 480)
 

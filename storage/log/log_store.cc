@@ -159,7 +159,7 @@ absl::StatusOr<raft::DurableState> LogStore::Impl::Load() {
 }
 
 absl::StatusOr<raft::DurableState> LogStore::Impl::TryLoad() {
-  return format_ == &LogFormat2() ? ReadLog2(*connection_) : ReadEntries();
+  return format_ == &OlderLogFormat() ? ReadOlderLog(*connection_) : ReadEntries();
 }
 
 absl::StatusOr<BatchFile> LogStore::Impl::OpenEntries() {

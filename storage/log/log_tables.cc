@@ -21,7 +21,7 @@ const Format& LogFormat() {
                                 .application_id = kLogApplicationId,
                                 .version = kLogFormatVersion,
                                 .tables = {},
-                                .older = &LogFormat2()};
+                                .older = &OlderLogFormat()};
   return format;
 }
 

@@ -81,7 +81,7 @@ absl::StatusOr<raft::LogPosition> ReadBase2(const Connection& connection) {
 
 }  // namespace
 
-const Format& LogFormat2() {
+const Format& OlderLogFormat() {
   static const Format format = {
       .name = "Raft log of Lockstep (log.db)",
       .application_id = kLogApplicationId,
@@ -98,7 +98,7 @@ const Format& LogFormat2() {
   return format;
 }
 
-absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection) {
+absl::StatusOr<raft::DurableState> ReadOlderLog(const Connection& connection) {
   raft::DurableState state;
   LOCKSTEP_ASSIGN_OR_RETURN(state.hard_state, ReadHardState(connection));
   LOCKSTEP_ASSIGN_OR_RETURN(state.base, ReadBase2(connection));

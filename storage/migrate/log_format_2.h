@@ -21,10 +21,10 @@
 
 namespace lockstep::storage {
 
-const Format& LogFormat2();
+const Format& OlderLogFormat();
 
 // Reads the whole log, and verifies every row.
-absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection);
+absl::StatusOr<raft::DurableState> ReadOlderLog(const Connection& connection);
 
 }  // namespace lockstep::storage
 

@@ -1,5 +1,6 @@
 #include "storage/migrate/state_migration.h"
 
+#include <deque>
 #include <iterator>
 #include <utility>
 
@@ -16,6 +17,21 @@ absl::StatusOr<OlderState> OpenOlderState(const Connection& connection, const st
 }
 
 }  // namespace
+
+// Releases 0.3 to 0.5 wrote the formats 7 to 9.
+Format WithOlderStateFormats(Format current) {
+  static std::deque<Format> formats;
+  current.older = &StateFormat6();
+  for (std::uint64_t version = StateFormat6().version + 1; version < current.version; ++version) {
+    formats.emplace_back(current).version = version;
+    current.older = &formats.back();
+  }
+  return current;
+}
+
+bool HasOlderTables(std::uint64_t format_version) {
+  return format_version <= StateFormat6().version;
+}
 
 absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std::string& vfs,
                                          const Format& format) {

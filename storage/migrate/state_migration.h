@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_
 #define LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_
 
+#include <cstdint>
 #include <functional>
 
 #include "absl/status/status.h"
@@ -15,6 +16,12 @@
 #include "storage/state/state_tables.h"
 
 namespace lockstep::storage {
+
+// Returns `current` with the chain of its older formats. To be called once.
+Format WithOlderStateFormats(Format current);
+
+// Whether a file of this format needs MigrateTables(). Later ones differ from the current format only in their number.
+bool HasOlderTables(std::uint64_t format_version);
 
 // The contents of a file in an older format. A partly received snapshot is dropped; the leader sends it again.
 struct OlderState {

@@ -123,7 +123,7 @@ class StateStore::Impl {
   absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
 
  private:
-  bool has_old_tables() const { return format_->version < StateFormat7().version; }
+  bool has_old_tables() const { return HasOlderTables(format_->version); }
   absl::Status TryCreate(const FirstStart& first);
   absl::Status TrySetMade();
   absl::StatusOr<kv::Image> TryLoad();
@@ -377,7 +377,7 @@ absl::Status StateStore::Impl::TryStartWriting() {
   LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).VerifyFileIdentities());
   if (format_ != &StateFormat()) {
     const absl::Status lifted = Lift();
-    if (absl::IsResourceExhausted(lifted) && found_format_ < StateFormat7().version) {
+    if (absl::IsResourceExhausted(lifted) && HasOlderTables(found_format_)) {
       return absl::ResourceExhaustedError(
           absl::StrFormat("%s; converting the file from format %d needs free space for twice the "
                           "data, and no data is lost: free some space and start again",

@@ -8,7 +8,7 @@
 #include "absl/strings/str_replace.h"
 #include "storage/file/checksum.h"
 #include "storage/migrate/state_format_3.h"
-#include "storage/migrate/state_format_6.h"
+#include "storage/migrate/state_migration.h"
 #include "storage/state/state_store.h"
 #include "storage/status.h"
 
@@ -33,13 +33,6 @@ std::uint64_t ChecksumOf(const StoredSummary& stored, std::string_view membershi
       .value();
 }
 
-Format WithSameTables(const Format& older, std::uint64_t version) {
-  Format next = older;
-  next.version = version;
-  next.older = &older;
-  return next;
-}
-
 }  // namespace
 
 const char kGoneRowsColumns[] =
@@ -62,42 +55,27 @@ const char kUpdateSummary[] =
     // An UPDATE that might change several rows would keep a copy of the page.
     "checksum = ? WHERE one = 1";
 
-const Format& StateFormat7() {
+// An older release would take a membership of a higher cluster version for corruption, and begin a repair.
+static_assert(kStateFormatVersion >= raft::kRulesKnown + 2,
+              "a new cluster version needs a new format of state.db");
+
+const Format& StateFormat() {
   constexpr char kIndexColumns[] =
       "(id INTEGER PRIMARY KEY, rows BLOB NOT NULL, values_checksum INTEGER NOT NULL, checksum "
       "INTEGER NOT NULL)";
   constexpr char kValuesColumns[] = "(id INTEGER PRIMARY KEY, content BLOB NOT NULL)";
-  static const Format format = {
-      .name = "state of Lockstep (state.db)",
-      .application_id = kStateApplicationId,
-      .version = 7,
-      .tables = {{"index_a", absl::StrCat("CREATE TABLE index_a", kIndexColumns)},
-                 {"values_a", absl::StrCat("CREATE TABLE values_a", kValuesColumns)},
-                 {"gone_a", absl::StrCat("CREATE TABLE gone_a", kGoneRowsColumns)},
-                 {"index_b", absl::StrCat("CREATE TABLE index_b", kIndexColumns)},
-                 {"values_b", absl::StrCat("CREATE TABLE values_b", kValuesColumns)},
-                 {"gone_b", absl::StrCat("CREATE TABLE gone_b", kGoneRowsColumns)},
-                 {"summary", kSummaryTable}},
-      .older = &StateFormat6(),
-      .holds_values = true};
-  return format;
-}
-
-const Format& StateFormat8() {
-  static const Format format = WithSameTables(StateFormat7(), 8);
-  return format;
-}
-
-const Format& StateFormat9() {
-  static const Format format = WithSameTables(StateFormat8(), 9);
-  return format;
-}
-
-// An older release would take a membership of a higher cluster version for corruption, and begin a repair.
-static_assert(kStateFormatVersion >= raft::kRulesKnown + 2,
-              "a new cluster version needs a new format of state.db");
-const Format& StateFormat() {
-  static const Format format = WithSameTables(StateFormat9(), kStateFormatVersion);
+  static const Format format = WithOlderStateFormats(
+      {.name = "state of Lockstep (state.db)",
+       .application_id = kStateApplicationId,
+       .version = kStateFormatVersion,
+       .tables = {{"index_a", absl::StrCat("CREATE TABLE index_a", kIndexColumns)},
+                  {"values_a", absl::StrCat("CREATE TABLE values_a", kValuesColumns)},
+                  {"gone_a", absl::StrCat("CREATE TABLE gone_a", kGoneRowsColumns)},
+                  {"index_b", absl::StrCat("CREATE TABLE index_b", kIndexColumns)},
+                  {"values_b", absl::StrCat("CREATE TABLE values_b", kValuesColumns)},
+                  {"gone_b", absl::StrCat("CREATE TABLE gone_b", kGoneRowsColumns)},
+                  {"summary", kSummaryTable}},
+       .holds_values = true});
   return format;
 }
 

@@ -18,10 +18,6 @@
 namespace lockstep::storage {
 
 const Format& StateFormat();
-// The formats of releases 0.3 to 0.5, which have the same tables.
-const Format& StateFormat7();
-const Format& StateFormat8();
-const Format& StateFormat9();
 
 // There are two sets of tables: one holds the data, the other what was received of a snapshot.
 enum class Side : std::uint8_t { kA = 0, kB = 1 };

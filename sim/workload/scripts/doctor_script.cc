@@ -151,7 +151,7 @@ class DoctorCheck {
     const v1::StatusResponse& view = *diagnosis_.survey.View();
     for (const v1::StatusResponse* const status : diagnosis_.survey.MemberStatuses()) {
       if (view.role() != v1::LEADER || status->role() == v1::LEADER ||
-          status->leader_id() != view.node_id() || status->version().starts_with("0.1.")) {
+          status->leader_id() != view.node_id()) {
         continue;
       }
       const NodeId from{status->node_id()};

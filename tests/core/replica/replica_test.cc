@@ -12,6 +12,7 @@
 #include "core/kv/format/part.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
+#include "tests/core/kv/log.h"
 #include "tests/core/kv/parsed_image.h"
 #include "tests/core/replica/replicas.h"
 
@@ -449,6 +450,30 @@ TEST(OldDataTest, ALeaderRaisesItsVersionWithoutAskingAndWritesWaitForThat) {
   replicas.Run(Seconds(3));
   EXPECT_EQ(replicas.replica(3).machine().rules(), raft::kRulesKnown);
   EXPECT_EQ(replicas.replica(3).machine().Find("k").value().value.view(), "v");
+}
+
+// Gives the member a checkpoint of cluster version 1 that has `key`, and a compacted log.
+void RestartOnOldCheckpoint(Replicas& replicas, std::uint64_t id, const std::string& key) {
+  kv::LoggedMachine old;
+  old.machine.Apply(old.log.Next(raft::EntryKind::kMembership,
+                                 raft::EncodeMembership(raft::MembershipOf({{1}, {2}, {3}}))));
+  old.Transact(kv::PutTransaction(key, "v"));
+  replicas.files(id).image = old.machine.ToImage();
+  replicas.files(id).log = {.hard_state = {.current_term = {1}, .voted_for = {}},
+                            .base = {old.machine.applied_index(), Term{1}},
+                            .entries = {}};
+  replicas.Restart(id);
+}
+
+TEST(OldDataTest, ItsCheckpointIsSentAsASnapshot) {
+  Replicas replicas(3);
+  RestartOnOldCheckpoint(replicas, 1, "old");
+  RestartOnOldCheckpoint(replicas, 2, "old");
+  replicas.Put(replicas.Leader(), "new", "v");
+  EXPECT_EQ(replicas.installations(), 1U);
+  EXPECT_EQ(replicas.files(3).image.membership.membership.rules, 1U);
+  EXPECT_EQ(replicas.replica(3).machine().rules(), raft::kRulesKnown);
+  EXPECT_EQ(replicas.replica(3).machine().key_count(), 2U);
 }
 
 // The log of a member of the first release, which cannot store what it says.

@@ -96,7 +96,7 @@ class FormatChangeTest : public ::testing::Test {
   // Runs `change` on copies of the disk, cutting the power one operation later each time, until it completes.
   void CutPowerEverywhere(const std::function<absl::Status(Disk&)>& change, Formats result) {
     const StoredFiles before = Read(disk_);
-    ASSERT_FALSE(before.image.rows.empty());
+    ASSERT_FALSE(before.image.rows.empty() && before.log.entries.empty());
     int cuts = 0;
     bool was_cut = true;
     for (std::uint64_t nth = 1; was_cut; ++nth) {

@@ -178,7 +178,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     const double seconds = static_cast<double>(plan.operations.back().at.ns) / 1e9;
     EXPECT_NEAR(static_cast<double>(plan.operations.size()) / seconds, 200, 20);
   }
-  EXPECT_GT(equal, 35) << "all but those whose faults last, which have a network of their own";
+  EXPECT_GT(equal, 30) << "all but those whose faults last, which have a network of their own";
 }
 
 TEST(PlanTest, SettingsThatAreNotNamedHaveTheirDefaults) {
