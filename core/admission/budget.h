@@ -64,6 +64,11 @@ struct Budget {
   std::uint64_t exclusive_response = limit / 8;  // larger lists run one at a time
   std::uint64_t large_events = limit / 8;
 
+  // ---- Within the minimums, what calls may take however little is free
+
+  std::uint64_t decoded_requests = requests / 2;
+  std::uint64_t streams_of_method = connections / 8;
+
   // ---- Caps of the ports
 
   std::uint64_t connection_overshoot = limit / 32;  // into what is lent to paused clients
@@ -90,6 +95,10 @@ struct Budget {
   static constexpr std::uint64_t GrantedUploads(std::uint64_t bytes) {
     return std::min(bytes / 64, 4 * kMiB - 1);
   }
+  // Of the requests' account, for one decoded request and for all transactions together. They may wait for the rest
+  // for their responses.
+  static constexpr std::uint64_t OneDecodedRequest(std::uint64_t bytes) { return bytes / 4 * 3; }
+  static constexpr std::uint64_t DecodedTransactions(std::uint64_t bytes) { return bytes / 4; }
   // Of the events' account.
   static constexpr std::uint64_t UnreadEvents(std::uint64_t bytes) { return bytes / 2; }
 

@@ -5,6 +5,7 @@
 #include "core/kv/command/requests.h"
 #include "core/raft/node.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/drills/network_replay.h"
 #include "sim/machine/link_faults.h"
 
@@ -372,15 +373,14 @@ bool Deployment::Put(const SimNode& node, const std::string& value) {
   etcdserverpb::PutRequest request;
   request.set_key(kDeploymentKey);
   request.set_value(value);
-  return Call<etcdserverpb::PutResponse>(node.addresses().client, "/etcdserverpb.KV/Put", request)
-      .ok();
+  return Call<etcdserverpb::PutResponse>(node.addresses().client, methods::kPut.path, request).ok();
 }
 
 std::optional<std::string> Deployment::Get(const SimNode& node) {
   etcdserverpb::RangeRequest request;
   request.set_key(kDeploymentKey);
   const auto response =
-      Call<etcdserverpb::RangeResponse>(node.addresses().client, "/etcdserverpb.KV/Range", request);
+      Call<etcdserverpb::RangeResponse>(node.addresses().client, methods::kRange.path, request);
   if (!response.ok()) {
     return std::nullopt;
   }

@@ -10,6 +10,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/drills/deployment.h"
 #include "sim/drills/drills.h"
 
@@ -32,20 +33,20 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
   login.set_name(kv::kRoot);
   login.set_password(Deployment::kRootPassword);
   const auto token = deployment.CallOrFail<etcdserverpb::AuthenticateResponse>(
-      address, "/etcdserverpb.Auth/Authenticate", login);
+      address, methods::kAuthenticate.path, login);
   for (const std::int64_t seconds : {4, 60}) {
     etcdserverpb::LeaseGrantRequest grant;
     grant.set_id(seconds);
     grant.set_ttl(seconds);
-    deployment.CallOrFail<etcdserverpb::LeaseGrantResponse>(
-        address, "/etcdserverpb.Lease/LeaseGrant", grant);
+    deployment.CallOrFail<etcdserverpb::LeaseGrantResponse>(address, methods::kLeaseGrant.path,
+                                                            grant);
     v3lockpb::LockRequest lock;
     lock.set_name("lock");
     lock.set_lease(seconds);
     const net::CallParameters call{.deadline = deployment.environment().Now() + Seconds(20),
                                    .headers = {{"token", token.token()}}};
     if (const auto response =
-            deployment.Call<v3lockpb::LockResponse>(address, "/v3lockpb.Lock/Lock", lock, call);
+            deployment.Call<v3lockpb::LockResponse>(address, methods::kLock.path, lock, call);
         !response.ok()) {
       deployment.Fail("permissions", "Lock failed: " + response.status().ToString());
     }

@@ -26,6 +26,7 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/drills/deployment.h"
 #include "sim/drills/drills.h"
 #include "sim/drills/offline_drill.h"
@@ -242,10 +243,10 @@ class VolumeDrill : private VolumeScenario, public Deployment {
       etcdserverpb::MemberAddRequest request;
       request.add_peerurls("http://" + DrawSpelling(Node(number).addresses().peer).ToString());
       CallOrFail<etcdserverpb::MemberAddResponse>(Node(0).addresses().client,
-                                                  "/etcdserverpb.Cluster/MemberAdd", request);
+                                                  methods::kMemberAdd.path, request);
       request.set_peerurls(0, "http://" + DrawSpelling(Node(number).addresses().peer).ToString());
-      if (uses_names_ && Call<etcdserverpb::MemberAddResponse>(
-                             Node(0).addresses().client, "/etcdserverpb.Cluster/MemberAdd", request)
+      if (uses_names_ && Call<etcdserverpb::MemberAddResponse>(Node(0).addresses().client,
+                                                               methods::kMemberAdd.path, request)
                              .ok()) {
         Fail(kOneClusterServes, "a second member was added at ", request.peerurls(0));
       }
@@ -265,7 +266,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     request.set_node_id(last.config().raft.id.value);
     const auto has_left = [&] {
       for (std::size_t i = 0; i < size_; ++i) {
-        Call<v1::MembersResponse>(Node(i).addresses().client, "/lockstep.v1.Cluster/LeaveCluster",
+        Call<v1::MembersResponse>(Node(i).addresses().client, methods::kNativeLeaveCluster.path,
                                   request)
             .IgnoreError();  // only the leader accepts it
       }
@@ -617,8 +618,8 @@ class VolumeDrill : private VolumeScenario, public Deployment {
 
   // Whether machine `number` is one voter of exactly size_ members, is listed correctly, and has the last write.
   bool IsHealthy(std::size_t number) {
-    const auto list = Call<v1::MembersResponse>(
-        Node(number).addresses().client, "/lockstep.v1.Cluster/Members", v1::MembersRequest());
+    const auto list = Call<v1::MembersResponse>(Node(number).addresses().client,
+                                                methods::kNativeMembers.path, v1::MembersRequest());
     const auto is_voter = [](const v1::Member& member) {
       return member.standing() == v1::Member::VOTER && member.incarnation() != 0;
     };

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/kv.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
 #include "sim/check/model/memory_need.h"
 
@@ -51,11 +52,11 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
   std::vector<std::uint64_t> sessions;
   for (std::int64_t bytes = 0; bytes < settings.memory_bytes * 3 / 2;) {
     v1::OpenSessionResponse opened;
-    client.Call("/lockstep.v1.Kv/OpenSession", open, &opened);
+    client.Call(methods::kNativeOpenSession.path, open, &opened);
     put.mutable_session()->set_id(sessions.emplace_back(opened.session_id()));
     for (std::uint64_t sequence = 1; sequence <= kPutsPerSession; ++sequence) {
       put.mutable_session()->set_sequence(sequence);
-      client.Call("/lockstep.v1.Kv/Put", put);
+      client.Call(methods::kNativePut.path, put);
       bytes += kValueBytes;
     }
   }
@@ -63,7 +64,7 @@ void ExhaustSessions(LoadClient& client, const Settings& settings) {
   close.set_forward(true);
   for (const std::uint64_t session : sessions) {
     close.set_session_id(session);
-    client.Call("/lockstep.v1.Kv/CloseSession", close);
+    client.Call(methods::kNativeCloseSession.path, close);
   }
 }
 

@@ -10,6 +10,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/health.pb.h"
 #include "net/proto/inspect.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -84,28 +85,28 @@ class OneVisit {
     v3lockpb::LockRequest request;
     request.set_name(key_);
     request.set_lease(lease);
-    client_.Call("/v3lockpb.Lock/Lock", request);
+    client_.Call(methods::kLock.path, request);
     request.set_lease(Grant());
     if (orderly_) {
-      const auto waiter = client_.Open("/v3lockpb.Lock/Lock", request);
+      const auto waiter = client_.Open(methods::kLock.path, request);
       Put(0);
       Revoke(lease);
       v3lockpb::LockResponse response;
       client_.Read(*waiter, &response);
       Revoke(request.lease());
     } else {
-      client_.Abandon("/v3lockpb.Lock/Lock", request, Milliseconds(200));
+      client_.Abandon(methods::kLock.path, request, Milliseconds(200));
     }
   }
 
   void Election() {
     v3electionpb::LeaderRequest observe;
     observe.set_name(key_);
-    const auto observer = client_.Open("/v3electionpb.Election/Observe", observe);
+    const auto observer = client_.Open(methods::kObserve.path, observe);
     v3electionpb::CampaignRequest request;
     request.set_name(key_);
     request.set_lease(Grant());
-    client_.Call("/v3electionpb.Election/Campaign", request);
+    client_.Call(methods::kCampaign.path, request);
     v3electionpb::LeaderResponse leader;
     client_.Read(*observer, &leader);
     Revoke(request.lease());
@@ -191,14 +192,14 @@ class OneVisit {
   void Inspection() {
     v1::UsageRequest usage;
     usage.set_prefix("~");
-    client_.Abandon("/lockstep.v1.Inspect/GetUsage", usage, Patience());
-    client_.Abandon("/lockstep.v1.Inspect/GetActivity", v1::ActivityRequest(), Patience());
-    client_.Abandon("/lockstep.v1.Inspect/GetDiagnostics", v1::DiagnosticsRequest(), Patience());
+    client_.Abandon(methods::kGetUsage.path, usage, Patience());
+    client_.Abandon(methods::kGetActivity.path, v1::ActivityRequest(), Patience());
+    client_.Abandon(methods::kGetDiagnostics.path, v1::DiagnosticsRequest(), Patience());
     client_.Abandon("Maintenance/Alarm", pb::AlarmRequest(), Patience());
     grpc::health::v1::HealthCheckRequest health;
     health.set_service(orderly_ ? "" : key_);
-    client_.Try("/grpc.health.v1.Health/Check", health);
-    client_.Abandon("/grpc.health.v1.Health/Watch", health, Milliseconds(10));
+    client_.Try(methods::kHealthCheck.path, health);
+    client_.Abandon(methods::kHealthWatch.path, health, Milliseconds(10));
   }
 
   void Scans() {

@@ -8,6 +8,7 @@
 #include "core/raft/node.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/runtime/shutdown.h"
+#include "sim/base/heap.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"
 
@@ -161,8 +162,17 @@ void NodeServices::Listen() {
                      RpcPort::Options{.machine = machine_.number,
                                       .address = addresses.peer.ToString(),
                                       .methods = services_.PeerMethods()});
-  server::rpc::Methods methods = services_.loop(0).EtcdMethods();
-  methods.merge(services_.loop(0).NativeMethods());
+  {
+    // Protobuf builds its descriptors at their first use, once for all machines.
+    const HeapScope unmeasured(nullptr);
+    for (const methods::Row* const row :
+         {&methods::kRange, &methods::kLock, &methods::kCampaign, &methods::kNativePut,
+          &methods::kNativeStatus, &methods::kGetUsage, &methods::kStandbyStatus,
+          &methods::kHealthCheck}) {
+      methods::DescriptorOf(*row);
+    }
+  }
+  server::rpc::Methods methods = services_.loop(0).ClientMethods();
   // Frames shrink with the plan's large responses, but always hold a response without events.
   const auto frame_bytes = std::clamp<std::size_t>(settings_.core.watch_limits.large_bytes, 64,
                                                    RpcPort::Options().frame_bytes);

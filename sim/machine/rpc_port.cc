@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -25,8 +26,8 @@ bool LibrariesRepeatAfter(absl::StatusCode code) {
 }
 
 bool MayWrite(std::string_view method) {
-  return method == "/etcdserverpb.KV/Put" || method == "/etcdserverpb.KV/DeleteRange" ||
-         method == "/etcdserverpb.KV/Txn";
+  return method == methods::kPut.path || method == methods::kDeleteRange.path ||
+         method == methods::kTxn.path;
 }
 
 }  // namespace
@@ -109,7 +110,7 @@ class RpcPort::ServerCall final : public rpc::Client {
     if (std::exchange(finished_, true)) {
       return;
     }
-    if (status.text == "etcdserver: no leader" && method->first == "/etcdserverpb.Watch/Watch") {
+    if (status.text == "etcdserver: no leader" && method->first == methods::kWatch.path) {
       port_.last_leaderless_watch_ = port_.process_.Now();
     }
     port_.network_.trace_.Add(static_cast<std::uint64_t>(status.code));
@@ -382,7 +383,7 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     call->attachment = unary->cancellation.Attach();
     unary->has_flow_control = true;
     unary->origin = {.to = this, .connection = id};
-    if (call->method->first == "/etcdserverpb.KV/Range") {
+    if (call->method->first == methods::kRange.path) {
       reads_.insert(id);
     }
     method.serve(std::move(unary));

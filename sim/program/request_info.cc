@@ -8,6 +8,7 @@
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/kv.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/program/key_pattern.h"
 #include "sim/report/traced_transport.h"
 
@@ -140,20 +141,20 @@ Revision RevisionOfResponse(const std::string& response) {
 RequestInfo DecodeRequestInfo(std::string_view path, const std::string& request) {
   using Decoder = RequestDecoder;
   static constexpr std::pair<std::string_view, RequestInfo (*)(const std::string&)> kDecoders[] = {
-      {"/etcdserverpb.KV/Range", Decoder::Decode<etcdserverpb::RangeRequest>},
-      {"/etcdserverpb.KV/Put", Decoder::Decode<etcdserverpb::PutRequest>},
-      {"/etcdserverpb.KV/DeleteRange", Decoder::Decode<etcdserverpb::DeleteRangeRequest>},
-      {"/etcdserverpb.KV/Txn", Decoder::Decode<etcdserverpb::TxnRequest>},
-      {"/etcdserverpb.Watch/Watch", Decoder::Decode<etcdserverpb::WatchRequest>},
-      {"/etcdserverpb.Lease/LeaseGrant", Decoder::Decode<etcdserverpb::LeaseGrantRequest>},
-      {"/etcdserverpb.Lease/LeaseRevoke", Decoder::Decode<etcdserverpb::LeaseRevokeRequest>},
-      {"/etcdserverpb.Lease/LeaseKeepAlive", Decoder::Decode<etcdserverpb::LeaseKeepAliveRequest>},
-      {"/v3lockpb.Lock/Lock", Decoder::Decode<v3lockpb::LockRequest>},
-      {"/v3lockpb.Lock/Unlock", Decoder::Decode<v3lockpb::UnlockRequest>},
-      {"/v3electionpb.Election/Campaign", Decoder::Decode<v3electionpb::CampaignRequest>},
-      {"/v3electionpb.Election/Proclaim", Decoder::Decode<v3electionpb::ProclaimRequest>},
-      {"/v3electionpb.Election/Resign", Decoder::Decode<v3electionpb::ResignRequest>},
-      {"/lockstep.v1.Kv/Execute", Decoder::Decode<v1::ExecuteRequest>},
+      {methods::kRange.path, Decoder::Decode<etcdserverpb::RangeRequest>},
+      {methods::kPut.path, Decoder::Decode<etcdserverpb::PutRequest>},
+      {methods::kDeleteRange.path, Decoder::Decode<etcdserverpb::DeleteRangeRequest>},
+      {methods::kTxn.path, Decoder::Decode<etcdserverpb::TxnRequest>},
+      {methods::kWatch.path, Decoder::Decode<etcdserverpb::WatchRequest>},
+      {methods::kLeaseGrant.path, Decoder::Decode<etcdserverpb::LeaseGrantRequest>},
+      {methods::kLeaseRevoke.path, Decoder::Decode<etcdserverpb::LeaseRevokeRequest>},
+      {methods::kLeaseKeepAlive.path, Decoder::Decode<etcdserverpb::LeaseKeepAliveRequest>},
+      {methods::kLock.path, Decoder::Decode<v3lockpb::LockRequest>},
+      {methods::kUnlock.path, Decoder::Decode<v3lockpb::UnlockRequest>},
+      {methods::kCampaign.path, Decoder::Decode<v3electionpb::CampaignRequest>},
+      {methods::kProclaim.path, Decoder::Decode<v3electionpb::ProclaimRequest>},
+      {methods::kResign.path, Decoder::Decode<v3electionpb::ResignRequest>},
+      {methods::kNativeExecute.path, Decoder::Decode<v1::ExecuteRequest>},
   };
   const auto* const found =
       std::ranges::find_if(kDecoders, [path](const auto& each) { return each.first == path; });

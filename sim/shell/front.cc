@@ -6,6 +6,7 @@
 
 #include "absl/strings/numbers.h"
 #include "net/status.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/observe/health_pages.h"
 #include "server/shell/rpc/reflection.h"
 
@@ -80,15 +81,13 @@ Front::Front(std::vector<std::unique_ptr<server::Listener>> listeners,
       wire_([this](int connection) { port_->Serve(connection); }, options_.last_connection),
       listeners_(std::move(listeners)) {
   server::rpc::PortOptions port;
-  std::set<std::string> services;
   for (const auto& [path, method] : methods) {
     port.methods[path] = Forwarded(path, method);
-    services.insert(path.substr(1, path.rfind('/') - 1));
   }
   gateway_ = std::make_unique<server::etcd::Gateway>(
       port.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
       kHttpConnectionsMax);
-  server::rpc::AddReflection({services.begin(), services.end()}, &port.methods);
+  port.methods.merge(server::rpc::ReflectionMethods());
   port.api = gateway_->Api(kJsonBodyBytesMax);
   metrics_.AddMethods(port.methods);
   port.pages = [this](const std::string& target) -> std::optional<server::Page> {
@@ -155,7 +154,8 @@ server::HttpApi Front::WithCancellation(server::HttpApi api) {
 
 server::rpc::Method Front::Forwarded(const std::string& path,
                                      const server::rpc::Method& simulated) {
-  server::rpc::Method method{.message_bytes_max = simulated.message_bytes_max};
+  server::rpc::Method method{.message_bytes_max = simulated.message_bytes_max,
+                             .operations_max = simulated.operations_max};
   if (simulated.open != nullptr) {
     method.open = [this, path](server::rpc::Client* client) {
       return std::make_unique<Stream>(*this, NewCall(path, client->peer(), client->Metadata()),
@@ -192,7 +192,7 @@ ProgramInput Front::NewCall(const std::string& path, const std::string& peer,
   if (metadata.retries_elsewhere) {
     input.headers.emplace_back(net::kNoWaitHeader, "true");
   }
-  if (metadata.resumes_from_creation && path == "/etcdserverpb.Watch/Watch") {
+  if (metadata.resumes_from_creation && path == methods::kWatch.path) {
     input.headers.emplace_back("user-agent", "grpc-java");  // stands for all such clients
   }
   if (!metadata.token.empty()) {

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "google/protobuf/message.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/history/history.h"
 #include "sim/plan/operation.h"
 
@@ -54,7 +56,7 @@ class User;  // a simulated caller of the gRPC APIs
 
 // The request of an action that is not part of the history: a native transaction, or any other call. A client with
 // a session sends a call of kEtcdTxn that writes in that session.
-inline constexpr char kEtcdTxn[] = "/etcdserverpb.KV/Txn";
+inline constexpr std::string_view kEtcdTxn = methods::kTxn.path;
 struct StoreCall {
   const char* method;
   std::unique_ptr<google::protobuf::Message> request;

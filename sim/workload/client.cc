@@ -7,13 +7,14 @@
 #include "core/kv/command/requests.h"
 #include "net/kv_codec.h"
 #include "net/status.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
 #include "sim/machine/network.h"
 
 namespace lockstep::sim {
 namespace {
 
-constexpr char kNativeTxn[] = "/lockstep.v1.Kv/Txn";
+constexpr const char* kNativeTxn = methods::kNativeTxn.path;
 
 // Whether the command can be recognized in the committed log: no other has the same bytes.
 bool IsUnique(const kv::Transact& command) {
@@ -158,7 +159,7 @@ bool Clients::OpenSession(Client& client, Task& task) {
   request.set_forward(DrawForwarding(client.random, settings()));
   client.opens_session = true;
   const std::optional<std::string> response = Send(client, task,
-                                                   {.method = "/lockstep.v1.Kv/OpenSession",
+                                                   {.method = methods::kNativeOpenSession.path,
                                                     .request = request,
                                                     .to_any_member = request.forward()});
   client.opens_session = false;
@@ -174,7 +175,7 @@ bool Clients::OpenSession(Client& client, Task& task) {
 bool Clients::CloseSession(Client& client, Task& task, SessionId session) {
   v1::CloseSessionRequest close;
   close.set_session_id(session.value);
-  if (!Send(client, task, {.method = "/lockstep.v1.Kv/CloseSession", .request = close})) {
+  if (!Send(client, task, {.method = methods::kNativeCloseSession.path, .request = close})) {
     return false;
   }
   world_.probes.Count(Probe::kSessionClosed);
@@ -218,9 +219,9 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
   kv::TransactionResult result;
   if (const auto* read = std::get_if<Read>(&generated)) {
     v1::GetRequest request = net::EncodeRead(*read);
-    const std::optional<std::string> response =
-        Send(client, task,
-             {.method = "/lockstep.v1.Kv/Get", .request = request, .to_any_member = user.OneIn(2)});
+    const std::optional<std::string> response = Send(
+        client, task,
+        {.method = methods::kNativeGet.path, .request = request, .to_any_member = user.OneIn(2)});
     if (!response.has_value()) {
       return false;
     }
@@ -275,7 +276,7 @@ bool Clients::PerformUnrecorded(Client& client, Task& task, User& user) {
   execute.set_txn(request->SerializeAsString());
   task.command = client.session.Begin({});
   return Send(client, task,
-              {.method = "/lockstep.v1.Kv/Execute",
+              {.method = methods::kNativeExecute.path,
                .request = execute,
                .session = JoinSession(client, task, execute.mutable_session())})
       .has_value();

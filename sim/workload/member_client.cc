@@ -9,6 +9,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/status.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 
@@ -117,7 +118,7 @@ void MemberClient::TransferLeadership(NodeId id) {
   if (DrawEtcd()) {
     pb::MoveLeaderRequest request;
     request.set_targetid(PublicId(id));
-    result = Call("/etcdserverpb.Maintenance/MoveLeader", request,
+    result = Call(methods::kMoveLeader.path, request,
                   [&](const net::CallStatus&) { request.set_targetid(PublicId(id)); });
   } else {
     v1::TransferLeadershipRequest request;

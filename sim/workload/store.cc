@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"
 #include "net/proto/kv.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/pick.h"
 #include "sim/workload/actions.h"
 #include "sim/workload/requests/generator.h"
@@ -30,13 +31,13 @@ StoreRequest ReadRange(User& user) {
     range.set_key("k");
     range.set_range_end("l");
   }
-  return CallOf("/etcdserverpb.KV/Range", std::move(range));
+  return CallOf(methods::kRange.path, std::move(range));
 }
 
 StoreRequest DeleteRange(User& user) {
   pb::TxnRequest txn;
   *txn.add_success()->mutable_request_delete_range() = Generate<pb::DeleteRangeRequest>(user);
-  return CallOf(kEtcdTxn, std::move(txn));
+  return CallOf(methods::kTxn.path, std::move(txn));
 }
 
 StoreRequest PutOnLease(User& user) {
@@ -45,14 +46,14 @@ StoreRequest PutOnLease(User& user) {
   put.set_key(user.DrawKey());
   put.set_value(DrawValue(user));
   put.set_lease(user.DrawLease());
-  return CallOf(kEtcdTxn, std::move(txn));
+  return CallOf(methods::kTxn.path, std::move(txn));
 }
 
 StoreRequest Grant(User& user) {
   pb::LeaseGrantRequest grant;
   grant.set_id(user.OneIn(5) ? 0 : user.DrawLease());
   grant.set_ttl(Pick(user.random, {1, 1, 2, 10}));
-  return CallOf("/etcdserverpb.Lease/LeaseGrant", std::move(grant));
+  return CallOf(methods::kLeaseGrant.path, std::move(grant));
 }
 
 template <class Request>
@@ -71,7 +72,7 @@ StoreRequest RevokeAny(User& user) {
             ->first.value));
     user.world.disturbed_leases.insert({static_cast<std::uint64_t>(revoke.id())});
   }
-  return CallOf("/etcdserverpb.Lease/LeaseRevoke", std::move(revoke));
+  return CallOf(methods::kLeaseRevoke.path, std::move(revoke));
 }
 
 // Deletes the first key after a random letter, so that each workload is equally likely. Spares the history's keys.
@@ -90,7 +91,7 @@ StoreRequest DeleteAny(User& user) {
 StoreRequest Compact(User& user) {
   pb::CompactionRequest compact;
   compact.set_revision(user.DrawRevision());
-  return CallOf("/etcdserverpb.KV/Compact", std::move(compact));
+  return CallOf(methods::kCompact.path, std::move(compact));
 }
 
 // Only the native API accepts several changes of one key.
@@ -109,7 +110,7 @@ StoreRequest Advance(User& user) {
   v1::AdvanceRevisionRequest advance;
   advance.set_revision(static_cast<std::uint64_t>(user.DrawRevision()) +
                        (user.OneIn(2) ? user.random.Below(1000) : 0));
-  return CallOf("/lockstep.v1.Kv/AdvanceRevision", std::move(advance));
+  return CallOf(methods::kNativeAdvanceRevision.path, std::move(advance));
 }
 
 // 41^3 puts: more changes than the row IDs of one revision hold without a carry (core/kv/format/tables.h).
@@ -126,20 +127,20 @@ StoreRequest LargeRevision(User&) {
     }
     level->add_success()->mutable_request_put()->set_key(absl::StrCat("t", key));
   }
-  return CallOf(kEtcdTxn, std::move(txn));
+  return CallOf(methods::kTxn.path, std::move(txn));
 }
 
 StoreRequest InspectStore(User& user) {
   switch (user.random.Below(5)) {
     case 0:
-      return CallOf("/lockstep.v1.Kv/Sessions", v1::SessionsRequest());
+      return CallOf(methods::kNativeSessions.path, v1::SessionsRequest());
     case 1:
-      return CallOf("/etcdserverpb.Lease/LeaseLeases", pb::LeaseLeasesRequest());
+      return CallOf(methods::kLeaseLeases.path, pb::LeaseLeasesRequest());
     case 2: {
       pb::LeaseTimeToLiveRequest request;
       request.set_id(user.DrawLease());
       request.set_keys(user.OneIn(2));
-      return CallOf("/etcdserverpb.Lease/LeaseTimeToLive", std::move(request));
+      return CallOf(methods::kLeaseTimeToLive.path, std::move(request));
     }
     default: {
       // A transaction is serializable if all its operations are.
@@ -161,7 +162,7 @@ StoreRequest InspectStore(User& user) {
           }
         }
       }
-      return CallOf(kEtcdTxn, std::move(txn));
+      return CallOf(methods::kTxn.path, std::move(txn));
     }
   }
 }
@@ -191,7 +192,7 @@ std::vector<ActionRow> StoreActions() {
        .help = "A transaction with any conditions and operations, perhaps nested.",
        .keys_max = kKeysMax,
        .make_unrecorded = [](User& user) -> StoreRequest {
-         return CallOf(kEtcdTxn, Generate<pb::TxnRequest>(user));
+         return CallOf(methods::kTxn.path, Generate<pb::TxnRequest>(user));
        }},
       {.action = ClientAction::kGrantLease,
        .name = "grant",
@@ -202,15 +203,14 @@ std::vector<ActionRow> StoreActions() {
        .help = "Renews a lease.",
        .make_unrecorded =
            [](User& user) {
-             return LeaseCall<pb::LeaseKeepAliveRequest>(user,
-                                                         "/etcdserverpb.Lease/LeaseKeepAlive");
+             return LeaseCall<pb::LeaseKeepAliveRequest>(user, methods::kLeaseKeepAlive.path);
            }},
       {.action = ClientAction::kRevokeLease,
        .name = "revoke",
        .help = "Revokes a lease.",
        .make_unrecorded =
            [](User& user) {
-             return LeaseCall<pb::LeaseRevokeRequest>(user, "/etcdserverpb.Lease/LeaseRevoke");
+             return LeaseCall<pb::LeaseRevokeRequest>(user, methods::kLeaseRevoke.path);
            }},
       {.action = ClientAction::kCompact,
        .name = "compact",

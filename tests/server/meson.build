@@ -39,7 +39,7 @@ if with_grpc
       'shell/processors_test.cc', 'shell/recent_warnings_test.cc',
       'shell/node_test.cc', 'shell/node_transport_test.cc', 'shell/page_renderer_test.cc',
       'node/peer_directory_test.cc', 'tools/transaction_text_test.cc', 'node/diagnostics_test.cc',
-      'node/activity_table_test.cc', 'node/address_matcher_test.cc', 'node/usage_test.cc'],
+      'node/activity_table_test.cc', 'node/address_matcher_test.cc', 'node/method_table_test.cc', 'node/usage_test.cc'],
     'recover' : ['node/recover_test.cc'],
     'etcd files' : ['node/bolt_test.cc', 'node/restore_test.cc'],
     'bench' : ['tools/bench/comparison_test.cc', 'tools/bench/etcd_benchmark_test.cc', 'tools/bench/histogram_test.cc',

@@ -9,7 +9,7 @@ from typing import Awaitable, Callable, NamedTuple
 
 from harness import Cluster
 
-from . import loads, replication
+from . import calls, loads, replication
 from .data import DELETED, EVENTS, LEASED, LISTED, LONG, MANY, REFILLED, TINY, ZEROS, Keys
 from .trial import SMALL_KEY, Trial, start_members
 
@@ -100,6 +100,11 @@ CASES = {
                      (LISTED, DELETED, EVENTS, ZEROS, MANY), members=3, flags=replication.SHORT_LOG),
     'queued-requests': Case('2,800 connections that each send a few reads of 15 kB, and read no response',
                             loads.queued_requests, loads.put_again, flags=('--key-bytes-max=16384',)),
+    'nested-gets': Case('16 concurrent transactions of 42 x 42 x 42 nested gets', calls.nested_gets, loads.get_again),
+    'long-transactions': Case('300 concurrent transactions of 2,000 gets', calls.long_transactions, loads.get_again,
+                              (MANY,)),
+    'lock-burst': Case('30,000 Lock calls on 100 connections, ten for each name', calls.lock_burst, calls.lock_again,
+                       (MANY,)),
     'long-watches': Case('25,000 watches of ranges with keys of 4 kB', loads.long_watches, loads.watch_again),
     'kept-values-restart': Case('kept-values, after which all members are killed and restarted',
                                 replication.kept_values_replayed, loads.kept_values_again, (ZEROS,), members=3),

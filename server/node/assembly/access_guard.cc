@@ -9,8 +9,10 @@
 #include <utility>
 #include <vector>
 
+#include "core/assert.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/port/call_policy.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server {
 namespace {
@@ -22,13 +24,6 @@ constexpr char kClaimed[] =
 constexpr char kKeysWithheld[] =
     "this member serves no keys, because its client port is less protected than the cluster that "
     "they come from: see 'lockstepctl status'";
-
-bool IsServedWithoutKeys(std::string_view path) {
-  return path.starts_with("/grpc.health.") || path == "/lockstep.v1.Cluster/Status" ||
-         path == "/lockstep.v1.Cluster/Members" || path == "/lockstep.v1.Standby/Status" ||
-         path == "/etcdserverpb.Maintenance/Status" || path == "/etcdserverpb.Cluster/MemberList" ||
-         path == "/etcdserverpb.Auth/Authenticate";
-}
 
 rpc::Status KeysWithheld(Api api) {
   return api == Api::kNative ? ToStatus(net::NativeError(Reason::kMemberUnavailable, kKeysWithheld))
@@ -144,15 +139,15 @@ void AccessGuard::Authorize(Access access, kv::Credentials credentials, Instant 
        .credentials = std::move(credentials)});
 }
 
-std::optional<rpc::Status> AccessGuard::CheckAvailable(Api api, int flags,
+std::optional<rpc::Status> AccessGuard::CheckAvailable(Api api, const methods::Row& row,
                                                        bool lacks_leader) const {
   if (lacks_leader) {
     return ToStatus(etcd::Error(Reason::kNoLeader));
   }
-  if ((flags & rpc::kNeedsEntries) != 0 && is_stalled_) {
+  if (row.Has(methods::kNeedsEntries) && is_stalled_) {
     return ToStatus(DiskStalled());
   }
-  if ((flags & rpc::kDiagnostic) == 0 && node_.directory->is_claimed()) {
+  if (!row.Has(methods::kDiagnostic) && node_.directory->is_claimed()) {
     return api == Api::kNative ? ToStatus(net::NativeError(Reason::kMemberUnavailable, kClaimed))
                                : ToStatus(absl::UnavailableError(kClaimed));
   }
@@ -206,12 +201,12 @@ void AccessGuard::SetStalled(bool is_stalled) {
   });
 }
 
-void AccessGuard::GuardUnary(Api api, bool checks_leader, rpc::Method& method) {
-  method.serve = [this, api, checks_leader, access = method.access, flags = method.flags,
+void AccessGuard::GuardUnary(const methods::Row& row, bool checks_leader, rpc::Method& method) {
+  method.serve = [this, &row, api = ApiOf(row.path), checks_leader, access = row.access,
                   serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
     const bool lacks_leader =
         checks_leader && call->metadata.requires_leader && !node_.dispatcher->has_leader();
-    if (const std::optional<rpc::Status> refusal = CheckAvailable(api, flags, lacks_leader)) {
+    if (const std::optional<rpc::Status> refusal = CheckAvailable(api, row, lacks_leader)) {
       return rpc::Refuse(std::move(call), *refusal);
     }
     call->credentials = authenticator_.Resolve(call->metadata);
@@ -231,17 +226,17 @@ void AccessGuard::GuardUnary(Api api, bool checks_leader, rpc::Method& method) {
   };
 }
 
-void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) {
+void AccessGuard::GuardStream(const methods::Row& row, bool checks_leader, rpc::Method& method) {
   method.open =
-      [this, api, checks_leader, access = method.access, flags = method.flags,
+      [this, &row, api = ApiOf(row.path), checks_leader, access = row.access,
        open = std::move(method.open)](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
     const bool requires_leader = checks_leader && client->Header("hasleader") == "true";
     // Clients reconnect just when a member starts or an election begins, and a refusal closes their watches.
-    const bool outlasts_elections = (flags & rpc::kNeedsEntries) != 0;
+    const bool outlasts_elections = row.Has(methods::kNeedsEntries);
     const bool lacks_leader =
         requires_leader &&
         (outlasts_elections ? node_.HasLostLeader() : !node_.dispatcher->has_leader());
-    if (const std::optional<rpc::Status> refusal = CheckAvailable(api, flags, lacks_leader)) {
+    if (const std::optional<rpc::Status> refusal = CheckAvailable(api, row, lacks_leader)) {
       client->Finish(*refusal);
       return nullptr;
     }
@@ -250,12 +245,12 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
     };
     std::unique_ptr<rpc::Exchange> inner = open(client);
     kv::Credentials credentials = client->credentials();
-    if (inner == nullptr || (access == Access::kAny && (flags & rpc::kDiagnostic) != 0)) {
+    if (inner == nullptr || (access == Access::kAny && row.Has(methods::kDiagnostic))) {
       return inner;
     }
     auto stream = std::make_unique<GuardedStream>(this, client, std::move(inner));
     stream->requires_leader = requires_leader;
-    stream->needs_entries = (flags & rpc::kNeedsEntries) != 0;
+    stream->needs_entries = row.Has(methods::kNeedsEntries);
     if (!NeedsAuthorization(access, credentials)) {
       stream->Admit();
       return stream;
@@ -284,15 +279,18 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
 void AccessGuard::GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader) {
   run_ = std::move(run);
   for (auto& [path, method] : *methods) {
+    const methods::Row& row = methods::RowAt(path);
+    CORE_ASSERT(!row.Has(methods::kPeersOnly));
+    method.access = row.access;
     if (method.open == nullptr) {
-      GuardUnary(ApiOf(path), checks_leader, method);
-      if (path == "/etcdserverpb.Auth/Authenticate") {
+      GuardUnary(row, checks_leader, method);
+      if (&row == &methods::kAuthenticate) {
         OutlastElections(node_, method);
       }
     } else {
-      GuardStream(ApiOf(path), checks_leader, method);
+      GuardStream(row, checks_leader, method);
     }
-    if (!IsServedWithoutKeys(path)) {
+    if (!row.Has(methods::kWithoutKeys)) {
       GuardKeys(ApiOf(path), method);
     }
   }
@@ -304,8 +302,8 @@ void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
                     serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
       // A new node must join the cluster that claims this address, not this node's.
       if (const std::optional<rpc::Status> refusal =
-              CheckAvailable(Api::kNative, /*flags=*/0, /*lacks_leader=*/false);
-          refusal && path == "/lockstep.v1.Cluster/JoinCluster") {
+              CheckAvailable(Api::kNative, methods::kNativeJoinCluster, /*lacks_leader=*/false);
+          refusal && path == methods::kNativeJoinCluster.path) {
         return rpc::Refuse(std::move(call), *refusal);
       }
       call->metadata.common_name = nullptr;

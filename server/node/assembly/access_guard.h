@@ -29,6 +29,7 @@ class AccessGuard {
       : node_(*node), authenticator_(*authenticator) {}
 
   // `run` queues a task for that thread. Only with `checks_leader` can a call require a leader.
+  // REQUIRES: each method has a row.
   void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader = false);
   // A caller is a member if it has a verified certificate, or the port has given it a member's credentials. Others need
   // root's token to change the membership or the leader.
@@ -39,7 +40,7 @@ class AccessGuard {
   void OnKeysWithheld();
   // Ends the streams that require a leader. Called after a long time without one.
   void OnLeaderLost();
-  // While stalled, streams with rpc::kNeedsEntries are ended and refused.
+  // While stalled, streams with methods::kNeedsEntries are ended and refused.
   void SetStalled(bool is_stalled);
 
  private:
@@ -49,12 +50,13 @@ class AccessGuard {
   // Calls `next` on the loop's thread with the replica's reply.
   void Authorize(Access access, kv::Credentials credentials, Instant deadline,
                  std::function<void(const ReplyResult&)> next);
-  // Returns a refusal if this member cannot serve a method with `flags` now.
-  std::optional<rpc::Status> CheckAvailable(Api api, int flags, bool lacks_leader) const;
+  // Returns a refusal if this member cannot serve the method now.
+  std::optional<rpc::Status> CheckAvailable(Api api, const methods::Row& row,
+                                            bool lacks_leader) const;
   // Makes the method refuse all calls while this member withholds keys.
   void GuardKeys(Api api, rpc::Method& method);
-  void GuardUnary(Api api, bool checks_leader, rpc::Method& method);
-  void GuardStream(Api api, bool checks_leader, rpc::Method& method);
+  void GuardUnary(const methods::Row& row, bool checks_leader, rpc::Method& method);
+  void GuardStream(const methods::Row& row, bool checks_leader, rpc::Method& method);
 
   const ServiceContext& node_;
   Authenticator& authenticator_;

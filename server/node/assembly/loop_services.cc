@@ -38,23 +38,24 @@ rpc::Methods LoopServices::EtcdMethods() {
   return methods;
 }
 
-rpc::Methods LoopServices::NativeMethods(RpcTable extra) {
+rpc::Methods LoopServices::ClientMethods(RpcTable extra, rpc::Methods plain) {
   rpc::Methods methods = MethodsOf({ClusterRpcs(&shared_.backups), NativeKvRpcs(), InspectRpcs(),
                                     shared_.standby.Rpcs(), std::move(extra)},
                                    &context_, &batcher_);
   health_.AddTo(&methods);
+  methods.merge(plain);
   guard_.GuardClientPort(&methods, run_);
+  methods.merge(EtcdMethods());
+  shared_.gate.Guard(&methods, run_);
   return methods;
 }
 
 std::function<void(std::string_view, std::unique_ptr<rpc::Call>)> LoopServices::CredentialCheck() {
   // Empty methods, guarded like these two, which need a user and nothing else.
-  static constexpr char kNative[] = "/lockstep.v1.Cluster/Status";
-  static constexpr char kEtcd[] = "/etcdserverpb.Maintenance/Status";
-  rpc::Method empty = rpc::Unary<rpc::Call>(&rpc::Call::Return);
-  empty.access = Access::kUser;
+  static constexpr const char* kNative = methods::kNativeStatus.path;
+  static constexpr const char* kEtcd = methods::kStatus.path;
+  const rpc::Method empty = rpc::Unary<rpc::Call>(&rpc::Call::Return);
   rpc::Methods methods = {{kNative, empty}, {kEtcd, empty}};
-  methods[kNative].flags = rpc::kDiagnostic;
   guard_.GuardClientPort(&methods, run_);
   return [methods = std::move(methods)](std::string_view path, std::unique_ptr<rpc::Call> call) {
     methods.at(ApiOf(path) == Api::kNative ? kNative : kEtcd).serve(std::move(call));

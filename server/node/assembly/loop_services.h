@@ -8,9 +8,11 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <string>
 #include <string_view>
 
 #include "server/node/assembly/access_guard.h"
+#include "server/node/assembly/call_gate.h"
 #include "server/node/auth/authenticator.h"
 #include "server/node/auth/password_queue.h"
 #include "server/node/backup/backup_scheduler.h"
@@ -27,7 +29,7 @@
 
 namespace lockstep::server {
 
-inline constexpr char kKvServiceName[] = "lockstep.v1.Kv";
+inline constexpr std::string_view kKvServiceName = methods::kNativePut.service();
 
 // What all loops use. Each part is thread-safe.
 struct SharedServices {
@@ -36,13 +38,16 @@ struct SharedServices {
         member_changes(context),
         passwords(context),
         authenticator(context),
-        standby(context) {}
+        standby(context),
+        gate(&context->dispatcher->memory(), context->environment,
+             context->settings->core.limits.transaction_operations_max) {}
 
   BackupScheduler backups;
   etcd::MemberChanges member_changes;
   PasswordQueue passwords;
   Authenticator authenticator;
   standby::StandbyService standby;
+  CallGate gate;
   std::atomic<std::size_t> running_snapshots = 0;
 };
 
@@ -52,8 +57,9 @@ class LoopServices {
   // `run` queues a task for the loop's thread. `context` and `shared` must outlive this.
   LoopServices(const ServiceContext* context, SharedServices* shared, const etcd::RunOnPort& run);
 
-  rpc::Methods EtcdMethods();
-  rpc::Methods NativeMethods(RpcTable extra = {});  // lockstep.v1, with the owner's `extra`
+  // Returns the methods of the client port, each behind the call gate and the access guard. They include those that the
+  // owner implements: `extra`, and `plain`, which need no ServiceContext.
+  rpc::Methods ClientMethods(RpcTable extra = {}, rpc::Methods plain = {});
   // Submits the buffered requests. The loop calls this after each batch of calls.
   void FlushRequests() { batcher_.Flush(); }
 
@@ -64,11 +70,13 @@ class LoopServices {
  private:
   friend class Services;
 
+  rpc::Methods EtcdMethods();
+
   const ServiceContext& context_;
   SharedServices& shared_;
   const etcd::RunOnPort run_;
 
-  rpc::Health health_{{{"", true}, {kKvServiceName, false}}};
+  rpc::Health health_{{{"", true}, {std::string(kKvServiceName), false}}};
   Batcher batcher_;
   etcd::LeaseService leases_;
   etcd::WatchService watches_;

@@ -1,1 +1,1 @@
-node_assembly_src = files('access_guard.cc', 'loop_services.cc', 'services.cc')
+node_assembly_src = files('access_guard.cc', 'call_gate.cc', 'loop_services.cc', 'services.cc')

@@ -47,8 +47,9 @@ void Services::StartTasks(EventLog* log, OnHealthCheck on_health_check) {
       HealthMonitor::Callbacks{
           .set_serving =
               [this](bool serving) {
-                RunOnEachLoop(
-                    [serving](LoopServices& loop) { loop.health_.Set(kKvServiceName, serving); });
+                RunOnEachLoop([serving](LoopServices& loop) {
+                  loop.health_.Set(std::string(kKvServiceName), serving);
+                });
               },
           .lost_leader =
               [this] { RunOnEachLoop([](LoopServices& loop) { loop.guard_.OnLeaderLost(); }); },

@@ -50,6 +50,7 @@ class Services {
   void StopTasks();
   // Fails the calls that wait for the replica. REQUIRES: the replica has stopped.
   void ReplicaStopped() {
+    shared_.gate.Stop();
     shared_.member_changes.Stop();
     shared_.passwords.Stop();
   }

@@ -90,23 +90,21 @@ struct Waiter {
   Revision created = {};
 };
 
-// Returns a transaction that creates the waiter's key or else reads it, and then reads the oldest key.
-kv::Transact EnterQueue(Waiter& waiter) {
+kv::Put PutOf(const Waiter& waiter, std::string value) {
+  return {.key = waiter.key,
+          .value = std::move(value),
+          .without_previous = true,
+          .lease = {static_cast<std::uint64_t>(waiter.lease)}};
+}
+
+// Returns a transaction that creates the waiter's key or else reads it, and then reads the oldest key. It has the value
+// only once, because request-bytes-max limits the whole.
+kv::Transact EnterQueue(const Waiter& waiter) {
   kv::Transact enter;
   kv::Transaction& transaction = enter.transaction;
   transaction.conditions.push_back(IsCreatedAt(waiter.key, {}));
-  kv::Put put{.key = waiter.key,
-              .value = waiter.value ? std::move(*waiter.value) : std::string(),
-              .without_previous = true,
-              .lease = {static_cast<std::uint64_t>(waiter.lease)}};
-  transaction.otherwise.emplace_back(KeyOnly(waiter.key));
-  if (waiter.value) {
-    kv::Transaction update;
-    update.conditions.push_back({.key = waiter.key, .value = put.value});
-    update.otherwise.emplace_back(put);
-    transaction.otherwise.emplace_back(kv::Nested{{std::move(update)}});
-  }
-  transaction.then.emplace_back(std::move(put));
+  transaction.then.emplace_back(PutOf(waiter, waiter.value.value_or("")));
+  transaction.otherwise.emplace_back(kv::Range{.keys = {waiter.key}, .keys_only = !waiter.value});
   kv::Range oldest = OldestOf(waiter.name);
   oldest.keys_only = true;
   transaction.then.emplace_back(oldest);
@@ -114,9 +112,24 @@ kv::Transact EnterQueue(Waiter& waiter) {
   return enter;
 }
 
+// Gives the waiter's existing key its new value, as etcd does in a second step. Returns the store revision.
+Task<Revision> ReplaceValue(MultiStepCall& call, const Waiter& waiter, std::string value,
+                            const absl::Status& if_lost) {
+  kv::Transact replace;
+  replace.transaction.conditions.push_back(IsCreatedAt(waiter.key, waiter.created));
+  replace.transaction.then.emplace_back(PutOf(waiter, std::move(value)));
+  RequestBody body = std::move(replace);
+  const ReplyResult reply = co_await call.Submit(std::move(body));
+  if (!ResultOf<kv::TransactionResult>(reply).succeeded) {
+    co_await call.Abort(if_lost);
+  }
+  co_return RevisionOf(reply);
+}
+
 // Creates the waiter's key, and grants a lease that is never renewed if it has none. Returns the store revision if the
 // key is the oldest.
-Task<std::optional<Revision>> CreateKey(MultiStepCall& call, Waiter& waiter) {
+Task<std::optional<Revision>> CreateKey(MultiStepCall& call, Waiter& waiter,
+                                        const absl::Status& if_lost) {
   if (waiter.lease == 0) {
     RequestBody grant = kv::GrantLease{{}, call.node().thresholds.default_lock_ttl};
     const ReplyResult granted = co_await call.Submit(std::move(grant));
@@ -139,10 +152,18 @@ Task<std::optional<Revision>> CreateKey(MultiStepCall& call, Waiter& waiter) {
   const auto& entered = ResultOf<kv::TransactionResult>(reply);
   waiter.created = entered.succeeded ? entered.revision
                                      : FoundBy(entered.results.front()).front().create_revision;
+  Revision now = entered.revision;
+  std::optional<std::string> value = std::exchange(waiter.value, std::nullopt);
+  if (!entered.succeeded && value &&
+      FoundBy(entered.results.front()).front().value.view() != *value) {
+    Task<Revision> replacing = ReplaceValue(call, waiter, *std::move(value), if_lost);
+    const Revision replaced = co_await replacing;
+    now = replaced;
+  }
   if (FoundBy(entered.results.back()).front().create_revision != waiter.created) {
     co_return std::nullopt;
   }
-  co_return entered.revision;
+  co_return now;
 }
 
 // Returns the store revision if the waiter's key is the oldest. Otherwise watches for the deletion of its predecessor.
@@ -173,7 +194,7 @@ Task<std::optional<Revision>> CheckPosition(MultiStepCall& call, const Waiter& w
 // Joins the queue, and returns the store revision once the waiter's key is the oldest. If the call ends earlier, the
 // key is deleted. Aborts with `if_lost` if the key is deleted meanwhile, as when its lease expires.
 Task<Revision> Acquire(MultiStepCall& call, Waiter& waiter, const absl::Status& if_lost) {
-  const std::optional<Revision> acquired = co_await CreateKey(call, waiter);
+  const std::optional<Revision> acquired = co_await CreateKey(call, waiter, if_lost);
   if (acquired) {
     co_return acquired.value();
   }
@@ -316,6 +337,7 @@ Task<> FollowLeader(MultiStepCall& call) {
 // Sends the leader's key and value whenever they change.
 Task<absl::Status> ServeObserve(MultiStepCall& call, v3electionpb::LeaderRequest request) {
   const Read oldest{.keys = {}, .range = OldestOf(request.name())};
+  call.MarkResumable();
   while (true) {
     ReadResult read = co_await call.SubmitRead(oldest);
     const Revision from = read.revision.Next();
@@ -342,13 +364,10 @@ RpcTable ConcurrencyRpcs(MultiStepCalls* calls) {
     return MultiStep(calls, handle, MultiStepCall::Codes::kUnknown);
   };
   return {
-      {"/v3lockpb.Lock/Lock", Access::kAny, run(&ServeLock), rpc::kNeedsEntries},
-      {"/v3lockpb.Lock/Unlock", Access::kAny, run(&ServeUnlock)},
-      {"/v3electionpb.Election/Campaign", Access::kAny, run(&ServeCampaign), rpc::kNeedsEntries},
-      {"/v3electionpb.Election/Proclaim", Access::kAny, run(&ServeProclaim)},
-      {"/v3electionpb.Election/Leader", Access::kAny, run(&ServeLeader)},
-      {"/v3electionpb.Election/Observe", Access::kAny, run(&ServeObserve), rpc::kNeedsEntries},
-      {"/v3electionpb.Election/Resign", Access::kAny, run(&ServeResign)},
+      {methods::kLock, run(&ServeLock)},         {methods::kUnlock, run(&ServeUnlock)},
+      {methods::kCampaign, run(&ServeCampaign)}, {methods::kProclaim, run(&ServeProclaim)},
+      {methods::kLeader, run(&ServeLeader)},     {methods::kObserve, run(&ServeObserve)},
+      {methods::kResign, run(&ServeResign)},
   };
 }
 

@@ -224,15 +224,12 @@ absl::Status ServeExecute(CallPtr& call) {
 }
 
 }  // namespace
-// Access::kAny skips only the access guard's check. The replica checks the permissions of each request.
+
 RpcTable KvRpcs(MultiStepCalls* calls) {
   return {
-      {"/etcdserverpb.KV/Range", Access::kAny, "Range", Unary(&ServeRange, calls)},
-      {"/etcdserverpb.KV/Put", Access::kAny, "Put", Unary(&ServePut)},
-      {"/etcdserverpb.KV/DeleteRange", Access::kAny, "DeleteRange", Unary(&ServeDeleteRange)},
-      {"/etcdserverpb.KV/Txn", Access::kAny, "Txn", Unary(&ServeTxn)},
-      {"/etcdserverpb.KV/Compact", Access::kAny, "Compact", Unary(&ServeCompact)},
-      {"/lockstep.v1.Kv/Execute", Access::kAny, "Txn", &ServeExecute},
+      {methods::kRange, Unary(&ServeRange, calls)},      {methods::kPut, Unary(&ServePut)},
+      {methods::kDeleteRange, Unary(&ServeDeleteRange)}, {methods::kTxn, Unary(&ServeTxn)},
+      {methods::kCompact, Unary(&ServeCompact)},         {methods::kNativeExecute, &ServeExecute},
   };
 }
 

@@ -142,17 +142,23 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     Instant deadline;
     std::optional<RequestTrace> trace;
     std::optional<ReplyResult> reply;
+    MemoryHold memory;
     bool is_done = false;  // until then, the dispatcher may use `trace` and `reply`
   };
 
   void RenewWaiting() {
     const ServiceContext& node = service_.node_;
+    MemoryLedger& ledger = node.dispatcher->memory();
+    constexpr std::uint64_t kBytes = methods::kLeaseKeepAlive.cost.element_bytes;
+    // A stream can always have one renewal in flight.
     while (!has_ended_ && !waiting_.empty() &&
-           in_flight_.size() < node.thresholds.renewals_in_flight) {
+           in_flight_.size() < node.thresholds.renewals_in_flight &&
+           (in_flight_.empty() || kBytes <= ledger.Available(MemoryAccount::kRequests))) {
       const std::shared_ptr<Renewal>& renewal =
           in_flight_.emplace_back(std::make_shared<Renewal>());
       const Instant now = node.Now();
       renewal->id = waiting_.front();
+      renewal->memory = MemoryHold(ledger.meter(MemoryAccount::kRequests), kBytes);
       renewal->deadline = now + node.thresholds.request_timeout;
       waiting_.pop_front();
       Renew(renewal, now);
@@ -259,16 +265,12 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
 RpcTable LeaseService::Rpcs() {
   return {
-      {"/etcdserverpb.Lease/LeaseGrant", Access::kAny, "LeaseGrant",
-       Unary(&ServeGrant, TimeToLiveMin(node_))},
-      {"/etcdserverpb.Lease/LeaseRevoke", Access::kAny, "LeaseRevoke", Unary(&ServeRevoke)},
-      {"/etcdserverpb.Lease/LeaseTimeToLive", Access::kAny, "LeaseTimeToLive",
-       Unary(&ServeTimeToLive)},
-      {"/etcdserverpb.Lease/LeaseLeases", Access::kAny, "Leases", Unary(&ServeLeases)},
-      // A late renewal is harmless, and on a stalled member its lease would expire before it times out.
-      {"/etcdserverpb.Lease/LeaseKeepAlive", Access::kAny,
-       [this](rpc::Client* client) { return std::make_unique<KeepAlive>(this, client); },
-       rpc::kNeedsEntries},
+      {methods::kLeaseGrant, Unary(&ServeGrant, TimeToLiveMin(node_))},
+      {methods::kLeaseRevoke, Unary(&ServeRevoke)},
+      {methods::kLeaseTimeToLive, Unary(&ServeTimeToLive)},
+      {methods::kLeaseLeases, Unary(&ServeLeases)},
+      {methods::kLeaseKeepAlive,
+       [this](rpc::Client* client) { return std::make_unique<KeepAlive>(this, client); }},
   };
 }
 

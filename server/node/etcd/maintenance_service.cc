@@ -209,15 +209,11 @@ absl::Status ServeAlarm(CallPtr& call) {
 
 RpcTable MaintenanceRpcs() {
   return {
-      {"/etcdserverpb.Maintenance/Status", Access::kUser, "Status",
-       &ServeFromStatus<pb::StatusRequest, pb::StatusResponse>, rpc::kSlow},
-      {"/etcdserverpb.Maintenance/Defragment", Access::kRoot, "Status", &ServeDefragment,
-       rpc::kSlow},
-      {"/etcdserverpb.Maintenance/Downgrade", Access::kRoot, "Status",
-       &ServeFromStatus<pb::DowngradeRequest, pb::DowngradeResponse>, rpc::kSlow},
-      {"/etcdserverpb.Maintenance/Alarm", Access::kUser, "Alarm", &ServeAlarm},
-      {"/etcdserverpb.Maintenance/MoveLeader", Access::kRoot, "TransferLeadership",
-       Unary(&ServeMoveLeader)},
+      {methods::kStatus, &ServeFromStatus<pb::StatusRequest, pb::StatusResponse>},
+      {methods::kDefragment, &ServeDefragment},
+      {methods::kDowngrade, &ServeFromStatus<pb::DowngradeRequest, pb::DowngradeResponse>},
+      {methods::kAlarm, &ServeAlarm},
+      {methods::kMoveLeader, Unary(&ServeMoveLeader)},
   };
 }
 

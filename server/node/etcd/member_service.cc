@@ -243,10 +243,10 @@ Plan PlanOf(const ServiceContext&, const Membership& members,
                          : Refused("can only promote a learner member");
 }
 
-// Returns the row of a method that changes the membership.
+// Binds a method that changes the membership.
 template <class Request, class Response>
-Rpc MemberChangeRpc(const char* path, Method metric, MemberChanges* changes, bool is_forwarded) {
-  const auto handle = [=](CallPtr& call) {
+Rpc MemberChangeRpc(const methods::Row& row, MemberChanges* changes, bool is_forwarded) {
+  const auto handle = [=, path = row.path](CallPtr& call) {
     Request request;
     if (!request.ParseFromString(call->request)) {
       return MalformedRequest();
@@ -268,7 +268,7 @@ Rpc MemberChangeRpc(const char* path, Method metric, MemberChanges* changes, boo
     changes->Submit(std::move(change));
     return absl::OkStatus();
   };
-  return {path, Access::kRoot, metric, handle, rpc::kSlow};
+  return {row, handle};
 }
 
 }  // namespace
@@ -466,18 +466,17 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
 
 RpcTable MemberRpcs(MemberChanges* changes, bool for_peers) {
   RpcTable table = {
-      MemberChangeRpc<pb::MemberAddRequest, pb::MemberAddResponse>(
-          "/etcdserverpb.Cluster/MemberAdd", "JoinCluster", changes, for_peers),
-      MemberChangeRpc<pb::MemberRemoveRequest, pb::MemberRemoveResponse>(
-          "/etcdserverpb.Cluster/MemberRemove", "LeaveCluster", changes, for_peers),
-      MemberChangeRpc<pb::MemberUpdateRequest, pb::MemberUpdateResponse>(
-          "/etcdserverpb.Cluster/MemberUpdate", "UpdateMember", changes, for_peers),
-      MemberChangeRpc<pb::MemberPromoteRequest, pb::MemberPromoteResponse>(
-          "/etcdserverpb.Cluster/MemberPromote", "Promote", changes, for_peers),
+      MemberChangeRpc<pb::MemberAddRequest, pb::MemberAddResponse>(methods::kMemberAdd, changes,
+                                                                   for_peers),
+      MemberChangeRpc<pb::MemberRemoveRequest, pb::MemberRemoveResponse>(methods::kMemberRemove,
+                                                                         changes, for_peers),
+      MemberChangeRpc<pb::MemberUpdateRequest, pb::MemberUpdateResponse>(methods::kMemberUpdate,
+                                                                         changes, for_peers),
+      MemberChangeRpc<pb::MemberPromoteRequest, pb::MemberPromoteResponse>(methods::kMemberPromote,
+                                                                           changes, for_peers),
   };
   if (!for_peers) {
-    table.push_back({"/etcdserverpb.Cluster/MemberList", Access::kUser, "Members", &ServeMemberList,
-                     rpc::kSlow});
+    table.push_back({methods::kMemberList, &ServeMemberList});
   }
   return table;
 }

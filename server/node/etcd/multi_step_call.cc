@@ -5,7 +5,9 @@
 #include <utility>
 #include <variant>
 
+#include "core/assert.h"
 #include "server/node/etcd/errors.h"
+#include "server/node/port/call_policy.h"
 
 namespace lockstep::server::etcd {
 
@@ -222,9 +224,17 @@ void MultiStepCall::OnWatchResponse(const WatchResponse& response) {
       (canceled != nullptr && canceled->id == watch_)) {
     Resume(awaits_events_);
   } else if (refused != nullptr && awaits_events_) {
-    End(refused->reason == WatchRefused::Reason::kDenied
-            ? Error(refused->denial)
-            : absl::UnknownError("the keys cannot be watched"));
+    if (refused->reason == WatchRefused::Reason::kDenied) {
+      End(Error(refused->denial));
+    } else {
+      CORE_ASSERT(refused->reason ==
+                  WatchRefused::Reason::kTooMany);  // by the requirements of Watch()
+      constexpr char kCause[] =
+          "too many requests: the member has no memory for another watch; retry with fewer waiting "
+          "calls and watches, or raise memory-bytes-max";
+      Finish(is_resumable_ ? rpc::Resumable(kCause)
+                           : Error(absl::StatusCode::kResourceExhausted, kCause));
+    }
   }
   if (IsWritable()) {
     OnWritable();
@@ -250,9 +260,13 @@ std::suspend_always MultiStepCall::Abort(const absl::Status& error) {
 }
 
 void MultiStepCall::End(const absl::Status& status) {
+  const bool keeps_code = status.ok() || codes_ == Codes::kExact;
+  Finish(keeps_code ? status : absl::UnknownError(status.message()));
+}
+
+void MultiStepCall::Finish(const absl::Status& status) {
   if (!std::exchange(has_ended_, true)) {
-    const bool keeps_code = status.ok() || codes_ == Codes::kExact;
-    client_.Finish(ToStatus(keeps_code ? status : absl::UnknownError(status.message())));
+    client_.Finish(ToStatus(status));
   }
 }
 

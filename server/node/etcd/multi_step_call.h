@@ -59,6 +59,7 @@ class MultiStepCall final : public rpc::Exchange {
   // Sends the responses through client(), and returns the call's status. `request` is valid until it first suspends.
   using Handler = std::function<Task<absl::Status>(MultiStepCall&, const std::string& request)>;
   // In etcd, Lock and Election are clients of the other services, so all their errors have the code UNKNOWN.
+  // A lack of memory, which etcd does not report, keeps its code.
   enum class Codes : std::uint8_t { kExact, kUnknown };
 
   // `calls` and `client` must outlive the call.
@@ -95,6 +96,8 @@ class MultiStepCall final : public rpc::Exchange {
   // Returns events that are valid until the next suspension, or null if the watch was canceled.
   Task<const WatchEvents*> NextEvents();
   void StopWatching();
+  // If the member has no memory for a watch, the call then ends with UNAVAILABLE instead of RESOURCE_EXHAUSTED.
+  void MarkResumable() { is_resumable_ = true; }
 
   // Fills the header of `response`, and sends it.
   template <class Response>
@@ -122,6 +125,7 @@ class MultiStepCall final : public rpc::Exchange {
   void Resume(std::coroutine_handle<>& handle);
   void EndIfReturned();
   void End(const absl::Status& status);
+  void Finish(const absl::Status& status);  // keeps the code
   void OnWatchResponse(const WatchResponse& response);
   bool IsWritable() const { return client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes; }
 
@@ -132,6 +136,7 @@ class MultiStepCall final : public rpc::Exchange {
   bool outlives_token_ = false;  // credentials_ is final
   bool has_begun_ = false;
   bool has_ended_ = false;
+  bool is_resumable_ = false;
   WatchId watch_ = 0;                       // the latest watch, or 0
   std::uint64_t unacknowledged_bytes_ = 0;  // of watch responses, not yet reported as read
   CancelToken cancellation_;

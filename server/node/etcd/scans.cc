@@ -370,11 +370,9 @@ rpc::Continuation LargeRangeOf(const Read& read, MultiStepCalls* calls) {
 
 RpcTable ScanRpcs(MultiStepCalls* calls) {
   return {
-      {"/etcdserverpb.KV/RangeStream", Access::kAny, MultiStep(calls, &ServeRangeStream)},
-      {"/etcdserverpb.Maintenance/HashKV", Access::kRoot,
-       MultiStep(calls, &ServeHash<pb::HashKVRequest>)},
-      {"/etcdserverpb.Maintenance/Hash", Access::kRoot,
-       MultiStep(calls, &ServeHash<pb::HashRequest>)},
+      {methods::kRangeStream, MultiStep(calls, &ServeRangeStream)},
+      {methods::kHashKV, MultiStep(calls, &ServeHash<pb::HashKVRequest>)},
+      {methods::kHash, MultiStep(calls, &ServeHash<pb::HashRequest>)},
   };
 }
 

@@ -285,7 +285,7 @@ SnapshotService::~SnapshotService() { Stop(); }
 
 RpcTable SnapshotService::Rpcs() {
   return {
-      {"/etcdserverpb.Maintenance/Snapshot", Access::kRoot,
+      {methods::kSnapshot,
        [this](rpc::Client* client) { return std::make_unique<Stream>(this, client); }},
   };
 }

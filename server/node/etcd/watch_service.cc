@@ -25,7 +25,7 @@ namespace {
 // The maximum of create requests in flight per stream. Flow control holds a client back at half of it.
 constexpr std::size_t kPendingCreatesMax = 100'000;
 // The memory of such a request, without its keys.
-constexpr std::size_t kCreateBytes = 1024;
+constexpr std::size_t kCreateBytes = methods::kWatch.cost.element_bytes;
 
 // Formats the error as Go prints a gRPC status, because clients compare the text.
 std::string ReasonOf(Reason denial) {
@@ -384,9 +384,8 @@ class WatchService::Stream final : public rpc::Exchange {
 
 RpcTable WatchService::Rpcs() {
   return {
-      {"/etcdserverpb.Watch/Watch", Access::kKnownToken,
-       [this](rpc::Client* client) { return std::make_unique<Stream>(this, client); },
-       rpc::kNeedsEntries},
+      {methods::kWatch,
+       [this](rpc::Client* client) { return std::make_unique<Stream>(this, client); }},
   };
 }
 

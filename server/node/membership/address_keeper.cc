@@ -12,6 +12,7 @@
 #include "server/node/base/contact.h"
 #include "server/node/membership/discovery.h"
 #include "server/node/rpc/invoke.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server {
 namespace {
@@ -400,7 +401,7 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
       net::CallParameters call = NewCall(kUpdateTimeout);
       AddMemberToken(node_, &call);
       const auto response = rpc::Invoke<v1::MembersResponse>(
-          *node_.peer_transport, link.address, "/lockstep.v1.Cluster/UpdateMember", request, call);
+          *node_.peer_transport, link.address, methods::kNativeUpdateMember.path, request, call);
       return std::string(response.status().message());
     }
   }

@@ -19,6 +19,7 @@
 #include "server/node/membership/discovery.h"
 #include "server/node/membership/identity.h"
 #include "server/node/rpc/invoke.h"
+#include "server/node/rpc/method_table.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -205,7 +206,7 @@ class Bootstrapper {
   absl::StatusOr<BootstrapView> Poll(const std::string& address,
                                      const v1::LookRequest& request) const {
     const auto response =
-        rpc::Invoke<v1::LookResponse>(transport_, address, "/lockstep.v1.Forming/Look", request,
+        rpc::Invoke<v1::LookResponse>(transport_, address, methods::kFormingLook.path, request,
                                       {.deadline = environment_.Now() + kPollTimeout});
     switch (response.status().code()) {
       case absl::StatusCode::kOk:
@@ -311,7 +312,7 @@ class Bootstrapper {
 }  // namespace
 
 void AddBootstrapService(GetBootstrapView get_view, rpc::Methods* methods) {
-  (*methods)["/lockstep.v1.Forming/Look"] =
+  (*methods)[methods::kFormingLook.path] =
       rpc::Unary<rpc::Call>([get_view = std::move(get_view)](std::unique_ptr<rpc::Call> call) {
         v1::LookRequest request;
         if (!request.ParseFromString(call->request)) {

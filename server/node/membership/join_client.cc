@@ -12,6 +12,7 @@
 #include "server/node/membership/discovery.h"
 #include "server/node/membership/identity.h"
 #include "server/node/rpc/invoke.h"
+#include "server/node/rpc/method_table.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -125,7 +126,7 @@ class JoinAttempt {
           ChoosePredecessor(launcher_.host().environment, settings_, status, &request));
     }
     return rpc::Invoke<v1::JoinClusterResponse>(
-        transport, address, "/lockstep.v1.Cluster/JoinCluster", request, NewCall());
+        transport, address, methods::kNativeJoinCluster.path, request, NewCall());
   }
 
   void AddEitherPort(const std::string& address) {

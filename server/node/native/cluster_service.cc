@@ -275,26 +275,17 @@ bool AcceptsClientsAsPeers(const ServiceContext& node) {
 
 RpcTable ClusterRpcs(const BackupScheduler* backups) {
   return {
-      {"/lockstep.v1.Cluster/Status", Access::kUser, "Status",
-       std::bind_front(&ServeStatus, backups), rpc::kSlow | rpc::kDiagnostic},
-      {"/lockstep.v1.Cluster/Members", Access::kUser, "Members", &ServeMembers,
-       rpc::kSlow | rpc::kDiagnostic},
-      {"/lockstep.v1.Cluster/JoinCluster", Access::kRoot, "JoinCluster",
-       &ServeChange<v1::JoinClusterRequest, v1::JoinClusterResponse>, rpc::kSlow},
-      {"/lockstep.v1.Cluster/LeaveCluster", Access::kRoot, "LeaveCluster",
-       &ServeChange<v1::LeaveClusterRequest>, rpc::kSlow},
-      {"/lockstep.v1.Cluster/Promote", Access::kRoot, "Promote", &ServeChange<v1::PromoteRequest>,
-       rpc::kSlow},
-      {"/lockstep.v1.Cluster/Demote", Access::kRoot, "Demote", &ServeChange<v1::DemoteRequest>,
-       rpc::kSlow},
-      {"/lockstep.v1.Cluster/Replace", Access::kRoot, "Replace", &ServeChange<v1::ReplaceRequest>,
-       rpc::kSlow},
-      {"/lockstep.v1.Cluster/UpdateMember", Access::kRoot, "UpdateMember",
-       &ServeChange<v1::UpdateMemberRequest>, rpc::kSlow},
-      {"/lockstep.v1.Cluster/TransferLeadership", Access::kRoot, "TransferLeadership",
+      {methods::kNativeStatus, std::bind_front(&ServeStatus, backups)},
+      {methods::kNativeMembers, &ServeMembers},
+      {methods::kNativeJoinCluster, &ServeChange<v1::JoinClusterRequest, v1::JoinClusterResponse>},
+      {methods::kNativeLeaveCluster, &ServeChange<v1::LeaveClusterRequest>},
+      {methods::kNativePromote, &ServeChange<v1::PromoteRequest>},
+      {methods::kNativeDemote, &ServeChange<v1::DemoteRequest>},
+      {methods::kNativeReplace, &ServeChange<v1::ReplaceRequest>},
+      {methods::kNativeUpdateMember, &ServeChange<v1::UpdateMemberRequest>},
+      {methods::kNativeTransferLeadership,
        &ServeChange<v1::TransferLeadershipRequest, v1::TransferLeadershipResponse,
-                    LeadershipTransferred>,
-       rpc::kSlow},
+                    LeadershipTransferred>},
   };
 }
 

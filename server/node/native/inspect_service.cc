@@ -88,10 +88,8 @@ absl::Status ServeActivity(CallPtr& call) {
 
 RpcTable InspectRpcs() {
   return {
-      {"/lockstep.v1.Inspect/GetUsage", Access::kRoot, "Status", &ServeUsage,
-       rpc::kSlow | rpc::kDiagnostic},
-      {"/lockstep.v1.Inspect/GetActivity", Access::kRoot, "Status", &ServeActivity,
-       rpc::kSlow | rpc::kDiagnostic},
+      {methods::kGetUsage, &ServeUsage},
+      {methods::kGetActivity, &ServeActivity},
   };
 }
 

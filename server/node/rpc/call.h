@@ -22,10 +22,12 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "core/admission/meter.h"
 #include "core/kv/auth_types.h"
 #include "core/types.h"
 #include "net/transport.h"
 #include "server/node/base/cancel_token.h"
+#include "server/node/rpc/method_row.h"
 
 namespace lockstep::server::rpc {
 
@@ -194,6 +196,9 @@ class Call {
   std::optional<CountedCall> counted;
   // The transport applies backpressure while calls wait, and supports `continuation`.
   bool has_flow_control = false;
+  // What CallGate has charged, until Complete().
+  MemoryHold memory;
+  std::shared_ptr<void> operations_memory;
 
   // The response. The message is sent only if the status is OK.
   Status status;
@@ -207,8 +212,11 @@ class Call {
   void ContinueMessage(std::string* to);
 
   // Encodes the method's result into `status` and `message`. Called once after Return(), and not on the thread that
-  // returned the call.
-  virtual void Complete() {}
+  // returned the call. An override must call this too.
+  virtual void Complete() {
+    memory = {};
+    operations_memory.reset();
+  }
   // Whether Complete() is so slow that other responses must not wait for it.
   virtual bool is_slow() const { return false; }
   // Whether other clients are waiting for the memory that this response holds.
@@ -294,23 +302,7 @@ class Exchange {
   virtual bool blocks_others() const { return false; }
 };
 
-// What the access guard requires of a caller while authentication is enabled.
-enum class Access : std::uint8_t {
-  kAny,         // the method is public, or the replica checks its requests
-  kKnownToken,  // as kAny, but first waits until this member has applied the caller's token
-  kUser,
-  kRoot,
-};
-
-enum MethodFlags : std::uint8_t {
-  // The unary method is rare and may access the file system, so its responses must not delay others.
-  kSlow = 1,
-  // The method is served even while another cluster lists the node's address as that of its own member.
-  kDiagnostic = 2,
-  // The stream waits for new log entries, so it is closed while the disk is stalled. A method that only writes must not
-  // have this flag: a write in flight may still take effect, and must not appear refused.
-  kNeedsEntries = 4,
-};
+using methods::Access;
 
 struct Method {
   // A unary method sets `make` and `serve`. `serve` runs on the port's thread and must not block.
@@ -320,11 +312,12 @@ struct Method {
   // outlives the exchange.
   std::function<std::unique_ptr<Exchange>(Client* client)> open = nullptr;
 
-  Access access = Access::kRoot;
-  int flags = 0;  // MethodFlags
+  Access access = Access::kRoot;  // the access guard copies it from the method's row
 
   // A longer request is refused at its length prefix, with grpc-go's error text. If 0, the port's limit applies.
   std::size_t message_bytes_max = 0;
+  // Unless 0, a longer list in a request is refused, so a transport need not translate it.
+  std::uint64_t operations_max = 0;
 
   // Callers of the method update these counters. Copies of the method share them.
   std::shared_ptr<CallCounts> counts = std::make_shared<CallCounts>();
@@ -339,7 +332,7 @@ absl::Status MessageTooLarge(std::size_t bytes, std::size_t max);
 // Fails a call that has not been passed to its method.
 void Refuse(std::unique_ptr<Call> call, const Status& status);
 
-// Methods by their paths, such as "/lockstep.v1.Kv/Put".
+// Methods by their paths, such as "/lockstep.v1.Kv/Put" (method_table.h).
 using Methods = std::map<std::string, Method, std::less<>>;
 
 // Returns a unary method that passes each call to `serve` as a std::unique_ptr<Kind>. `Kind` derives from Call.

@@ -5,6 +5,7 @@
 
 #include "core/assert.h"
 #include "net/proto/health.pb.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::rpc {
 
@@ -69,8 +70,7 @@ void Health::SetAll(bool serving) {
 }
 
 void Health::AddTo(Methods* methods) {
-  Method& check = (*methods)["/grpc.health.v1.Health/Check"];
-  check = Unary<Call>([this](std::unique_ptr<Call> call) {
+  (*methods)[methods::kHealthCheck.path] = Unary<Call>([this](std::unique_ptr<Call> call) {
     HealthCheckRequest request;
     if (!request.ParseFromString(call->request)) {
       call->status = {.code = absl::StatusCode::kInternal, .text = "not a HealthCheckRequest"};
@@ -84,12 +84,8 @@ void Health::AddTo(Methods* methods) {
     }
     Call::Return(std::move(call));
   });
-  check.access = Access::kAny;
-  check.flags = kDiagnostic;
-  (*methods)["/grpc.health.v1.Health/Watch"] = {
-      .open = [this](Client* client) { return std::make_unique<Watcher>(this, client); },
-      .access = Access::kAny,
-      .flags = kDiagnostic};
+  (*methods)[methods::kHealthWatch.path] = {
+      .open = [this](Client* client) { return std::make_unique<Watcher>(this, client); }};
 }
 
 }  // namespace lockstep::server::rpc

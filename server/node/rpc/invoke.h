@@ -11,6 +11,7 @@
 #include "google/protobuf/message_lite.h"
 #include "net/proto/cluster.pb.h"
 #include "net/transport.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::rpc {
 
@@ -36,7 +37,7 @@ absl::StatusOr<Response> Invoke(net::Transport& transport, const std::string& ad
 inline absl::StatusOr<v1::StatusResponse> QueryStatus(net::Transport& transport,
                                                       const std::string& address,
                                                       const net::CallParameters& parameters) {
-  return Invoke<v1::StatusResponse>(transport, address, "/lockstep.v1.Cluster/Status",
+  return Invoke<v1::StatusResponse>(transport, address, methods::kNativeStatus.path,
                                     v1::StatusRequest(), parameters);
 }
 

@@ -1,4 +1,6 @@
 node_rpc_src = files(
   'call.cc',
   'health.cc',
+  'method_row.cc',
+  'request_cost.cc',
 )

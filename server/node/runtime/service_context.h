@@ -3,12 +3,14 @@
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SERVICE_CONTEXT_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_SERVICE_CONTEXT_H_
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +26,7 @@
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/rpc/method_table.h"
 #include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/peer_directory.h"
 
@@ -31,22 +34,32 @@ namespace lockstep::server {
 
 class TlsInspector;
 
+// The distinct labels in the table of methods.
+struct MethodLabels {
+  constexpr MethodLabels() {
+    for (const methods::Row* const row : methods::kAll) {
+      const auto is_same = [row](std::string_view label) { return label == row->label; };
+      if (row->label != methods::kNoLabel &&
+          std::none_of(labels.begin(), labels.begin() + size, is_same)) {
+        labels.at(size++) = row->label;
+      }
+    }
+  }
+
+  std::array<const char*, std::size(methods::kAll)> labels = {};
+  std::size_t size = 0;
+};
+inline constexpr MethodLabels kMethodLabels;
+
 // The `method` label of the request metrics. Several RPCs may share one.
 class Method {
  public:
-  static constexpr std::array kLabels = {
-      "Put",           "Get",          "Delete",       "PutIfAbsent",
-      "CompareAndSet", "Txn",          "OpenSession",  "Status",
-      "Members",       "JoinCluster",  "LeaveCluster", "Promote",
-      "Demote",        "Replace",      "UpdateMember", "TransferLeadership",
-      "CloseSession",  "Sessions",     "Range",        "DeleteRange",
-      "Compact",       "LeaseGrant",   "LeaseRevoke",  "LeaseTimeToLive",
-      "Leases",        "Authenticate", "Auth",         "Alarm",
-      "Apply",         "Query",        "Standby"};
+  static constexpr std::span<const char* const> kLabels{kMethodLabels.labels.data(),
+                                                        kMethodLabels.size};
 
   // REQUIRES: `label` is in kLabels.
   constexpr Method(const char* label) {  // NOLINT(google-explicit-constructor)
-    while (kLabels.at(index_) != std::string_view(label)) {
+    while (kMethodLabels.labels.at(index_) != std::string_view(label)) {
       ++index_;
     }
   }

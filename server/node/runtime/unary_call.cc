@@ -127,6 +127,7 @@ void UnaryCall::Complete() {
     responder(*this);
   }
   reply.reset();  // frees the values, which may be large
+  rpc::Call::Complete();
 }
 
 void ReturnCall(CallPtr& call, Responder responder) {
@@ -177,18 +178,20 @@ rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext
                        Batcher* batcher) {
   rpc::Methods methods;
   for (const RpcTable& table : tables) {
-    for (const Rpc& row : table) {
-      rpc::Method& method = methods[row.path] = row.method;
-      if (row.handler == nullptr) {
+    for (const Rpc& bound : table) {
+      const methods::Row& row = *bound.row;
+      rpc::Method& method = methods[row.path] = {.open = bound.open};
+      if (bound.handler == nullptr) {
         continue;
       }
-      method.make = [node, batcher, api = ApiOf(row.path), metric = *row.metric] {
+      CORE_ASSERT(row.label != methods::kNoLabel);
+      method.make = [node, batcher, api = ApiOf(row.path), metric = Method(row.label)] {
         return std::make_unique<UnaryCall>(node, batcher, api, metric);
       };
-      method.serve = [handler = row.handler,
-                      flags = method.flags](std::unique_ptr<rpc::Call> made) {
+      method.serve = [handler = bound.handler,
+                      is_slow = row.Has(methods::kSlow)](std::unique_ptr<rpc::Call> made) {
         CallPtr call(static_cast<UnaryCall*>(made.release()));
-        call->is_slow_method = (flags & rpc::kSlow) != 0;
+        call->is_slow_method = is_slow;
         call->received_bytes = static_cast<std::uint32_t>(call->request.size());
         const absl::Status status = handler(call);
         CORE_ASSERT(status.ok() == (call == nullptr));

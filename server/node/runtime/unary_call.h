@@ -1,7 +1,6 @@
-// The path of a unary call in both APIs (etcd's, and the native lockstep.v1), and the tables in which services declare
-// their methods.
+// The path of a unary call in both APIs (etcd's, and the native lockstep.v1), and the binding of handlers to methods.
 //
-// The handler in a method's table entry decodes the request on the port's thread, and submits it with a responder. The
+// A handler decodes the request on the port's thread, and submits it with a responder. The
 // reply returns the call to its port, which runs the responder to encode the response.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_UNARY_CALL_H_
@@ -17,6 +16,7 @@
 #include "absl/status/status.h"
 #include "net/reason.h"
 #include "server/node/rpc/call.h"
+#include "server/node/rpc/method_table.h"
 #include "server/node/runtime/service_context.h"
 
 namespace lockstep::server {
@@ -125,20 +125,15 @@ void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Statu
 using UnaryHandler = std::function<absl::Status(CallPtr&)>;
 using StreamHandler = decltype(rpc::Method::open);
 
-// A row in a service's table of methods. `flags` is a set of rpc::MethodFlags.
+// Binds a handler to a row of the table of methods. Only a row with a metric label takes a unary handler.
 struct Rpc {
-  Rpc(const char* method_path, Access access, Method label, UnaryHandler handle, int flags = 0)
-      : path(method_path),
-        method{.access = access, .flags = flags},
-        metric(label),
-        handler(std::move(handle)) {}
-  Rpc(const char* method_path, Access access, StreamHandler open, int flags = 0)
-      : path(method_path), method{.open = std::move(open), .access = access, .flags = flags} {}
+  Rpc(const methods::Row& method, UnaryHandler handle) : row(&method), handler(std::move(handle)) {}
+  Rpc(const methods::Row& method, StreamHandler open_stream)
+      : row(&method), open(std::move(open_stream)) {}
 
-  const char* path;
-  rpc::Method method;
-  std::optional<Method> metric;
+  const methods::Row* row;
   UnaryHandler handler;
+  StreamHandler open;
 };
 using RpcTable = std::vector<Rpc>;
 

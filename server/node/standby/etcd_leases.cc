@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -35,7 +36,7 @@ absl::Status EtcdLeaseRenewer::RenewDue(const Member& etcd) {
   for (std::size_t first = 0; first < renewed.size(); first += kRenewalsPerStream) {
     const std::size_t end = std::min(first + kRenewalsPerStream, renewed.size());
     const Instant began = node.Now();
-    const std::unique_ptr<net::CallStream> stream = etcd.Open("/etcdserverpb.Lease/LeaseKeepAlive");
+    const std::unique_ptr<net::CallStream> stream = etcd.Open(methods::kLeaseKeepAlive.path);
     for (std::size_t i = first; i < end; ++i) {
       pb::LeaseKeepAliveRequest request;
       request.set_id(Signed(renewed[i].value));
@@ -64,9 +65,8 @@ absl::StatusOr<std::vector<std::string>> KeysOfEtcdLease(const Member& etcd, Lea
   pb::LeaseTimeToLiveRequest request;
   request.set_id(Signed(lease.value));
   request.set_keys(true);
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const auto response,
-      etcd.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto response, etcd.Call<pb::LeaseTimeToLiveResponse>(
+                                                     methods::kLeaseTimeToLive.path, request));
   std::vector<std::string> keys(response.keys().begin(), response.keys().end());
   std::ranges::sort(keys);
   return keys;
@@ -75,8 +75,8 @@ absl::StatusOr<std::vector<std::string>> KeysOfEtcdLease(const Member& etcd, Lea
 absl::StatusOr<Revision> RevokeEtcdLease(const Member& etcd, LeaseId lease) {
   pb::LeaseRevokeRequest request;
   request.set_id(Signed(lease.value));
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto response, etcd.Call<pb::LeaseRevokeResponse>(
-                                                     "/etcdserverpb.Lease/LeaseRevoke", request));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const auto response, etcd.Call<pb::LeaseRevokeResponse>(methods::kLeaseRevoke.path, request));
   return RevisionOf(response.header().revision());
 }
 
@@ -100,8 +100,8 @@ absl::Status SetEtcdLease(const Member& etcd, LeaseId lease, Duration time_to_li
     pb::LeaseGrantRequest request;
     request.set_id(Signed(lease.value));
     request.set_ttl(seconds);
-    LOCKSTEP_ASSIGN_OR_RETURN(const auto granted, etcd.Call<pb::LeaseGrantResponse>(
-                                                      "/etcdserverpb.Lease/LeaseGrant", request));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const auto granted, etcd.Call<pb::LeaseGrantResponse>(methods::kLeaseGrant.path, request));
     (*known)[lease] = Seconds(granted.ttl());
   }
   return absl::OkStatus();

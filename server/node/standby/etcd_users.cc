@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -34,17 +35,17 @@ std::set<std::string> NameSet(const Names& names) {
 
 absl::Status CheckUsers(const Member& etcd) {
   LOCKSTEP_ASSIGN_OR_RETURN(const kv::AuthInfo ours, QueryOwn(etcd, QueryKind::kUsers));
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto theirs,
-                            etcd.Call<pb::AuthUserListResponse>("/etcdserverpb.Auth/UserList",
-                                                                pb::AuthUserListRequest()));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const auto theirs,
+      etcd.Call<pb::AuthUserListResponse>(methods::kUserList.path, pb::AuthUserListRequest()));
   if (NameSet(ours.names) != NameSet(theirs.users())) {
     return UsersDiffer("the list of users differs");
   }
   for (const std::string& name : ours.names) {
     pb::AuthUserGetRequest request;
     request.set_name(name);
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const auto user, etcd.Call<pb::AuthUserGetResponse>("/etcdserverpb.Auth/UserGet", request));
+    LOCKSTEP_ASSIGN_OR_RETURN(const auto user,
+                              etcd.Call<pb::AuthUserGetResponse>(methods::kUserGet.path, request));
     LOCKSTEP_ASSIGN_OR_RETURN(const kv::AuthInfo own, QueryOwn(etcd, QueryKind::kUser, name));
     if (NameSet(own.names) != NameSet(user.roles())) {
       return UsersDiffer(absl::StrCat("the roles of user ", QuoteKey(name), " differ"));
@@ -55,17 +56,17 @@ absl::Status CheckUsers(const Member& etcd) {
 
 absl::Status CheckRoles(const Member& etcd) {
   LOCKSTEP_ASSIGN_OR_RETURN(const kv::AuthInfo ours, QueryOwn(etcd, QueryKind::kRoles));
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto theirs,
-                            etcd.Call<pb::AuthRoleListResponse>("/etcdserverpb.Auth/RoleList",
-                                                                pb::AuthRoleListRequest()));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const auto theirs,
+      etcd.Call<pb::AuthRoleListResponse>(methods::kRoleList.path, pb::AuthRoleListRequest()));
   if (NameSet(ours.names) != NameSet(theirs.roles())) {
     return UsersDiffer("the list of roles differs");
   }
   for (const std::string& name : ours.names) {
     pb::AuthRoleGetRequest request;
     request.set_role(name);
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const auto role, etcd.Call<pb::AuthRoleGetResponse>("/etcdserverpb.Auth/RoleGet", request));
+    LOCKSTEP_ASSIGN_OR_RETURN(const auto role,
+                              etcd.Call<pb::AuthRoleGetResponse>(methods::kRoleGet.path, request));
     LOCKSTEP_ASSIGN_OR_RETURN(const kv::AuthInfo own, QueryOwn(etcd, QueryKind::kRole, name));
     std::set<std::tuple<std::string, std::string, int>> here;
     std::set<std::tuple<std::string, std::string, int>> there;

@@ -8,6 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -72,7 +73,7 @@ absl::StatusOr<bool> EtcdRefusesWrites(const Member& etcd) {
   never.set_version(0);
   // A delete, since a NOSPACE alarm refuses a put too.
   request.add_success()->mutable_request_delete_range()->set_key(std::string(kv::kNoEnd));
-  const absl::Status status = etcd.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", request).status();
+  const absl::Status status = etcd.Call<pb::TxnResponse>(methods::kTxn.path, request).status();
   if (IsCorruptAlarm(status)) {
     return true;
   }

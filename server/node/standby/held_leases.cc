@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "server/node/rpc/method_table.h"
+
 namespace lockstep::server::standby {
 namespace {
 
@@ -42,7 +44,7 @@ absl::StatusOr<std::optional<Instant>> HeldLeases::Check(const Member& etcd, Lea
   pb::LeaseTimeToLiveRequest request;
   request.set_id(Signed(lease.value));
   LOCKSTEP_ASSIGN_OR_RETURN(const auto theirs, etcd.Call<pb::LeaseTimeToLiveResponse>(
-                                                   "/etcdserverpb.Lease/LeaseTimeToLive", request));
+                                                   methods::kLeaseTimeToLive.path, request));
   LOCKSTEP_ASSIGN_OR_RETURN(const ReadResult ours,
                             local.Read({.keys = {},
                                         .consistency = Consistency::kSerializable,

@@ -10,6 +10,7 @@
 #include "server/node/base/protection.h"
 #include "server/node/base/tls_inspector.h"
 #include "server/node/rpc/invoke.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -73,7 +74,7 @@ absl::StatusOr<std::vector<MemberPort>> OwnPorts(const Local& local) {
     LOCKSTEP_ASSIGN_OR_RETURN(
         const auto status,
         rpc::Invoke<v1::StatusResponse>(
-            *node.peer_transport, address, "/lockstep.v1.Cluster/Status", request,
+            *node.peer_transport, address, methods::kNativeStatus.path, request,
             {.deadline = node.Now() + kPortSurveyTimeout, .cancelled = local.is_canceled()}));
     if (status.shared_settings().empty()) {
       return absl::UnavailableError("it has not described its settings");

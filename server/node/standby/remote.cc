@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/status.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::standby {
 namespace {
@@ -13,9 +14,6 @@ constexpr Duration kRefreshTimeout = Seconds(3);
 // etcd reports the TTL of one lease in each call.
 constexpr std::size_t kTtlTasks = 16;
 constexpr std::int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's limit; fits in nanoseconds
-
-constexpr char kRangeMethod[] = "/etcdserverpb.KV/Range";
-constexpr char kAlarmMethod[] = "/etcdserverpb.Maintenance/Alarm";
 
 pb::RangeRequest EmptyRange() {
   pb::RangeRequest request;
@@ -69,18 +67,17 @@ absl::Status Member::Invoke(std::string_view method, const google::protobuf::Mes
 }
 
 absl::StatusOr<pb::StatusResponse> Member::EtcdStatus() const {
-  return Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(),
-                                  kRefreshTimeout);
+  return Call<pb::StatusResponse>(methods::kStatus.path, pb::StatusRequest(), kRefreshTimeout);
 }
 
 absl::StatusOr<pb::MemberListResponse> Member::EtcdMembers() const {
-  return Call<pb::MemberListResponse>("/etcdserverpb.Cluster/MemberList", pb::MemberListRequest());
+  return Call<pb::MemberListResponse>(methods::kMemberList.path, pb::MemberListRequest());
 }
 
 absl::Status Member::Identify(Link* link) {
   LOCKSTEP_ASSIGN_OR_RETURN(const pb::StatusResponse status, EtcdStatus());
   const auto native =
-      Call<v1::StatusResponse>("/lockstep.v1.Cluster/Status", v1::StatusRequest(), kRefreshTimeout);
+      Call<v1::StatusResponse>(methods::kNativeStatus.path, v1::StatusRequest(), kRefreshTimeout);
   if (!native.ok() && !absl::IsUnimplemented(native.status())) {
     return native.status();
   }
@@ -103,7 +100,7 @@ absl::StatusOr<v1::SourceState> Member::Describe(bool with_leases, Duration time
   v1::DescribeSourceRequest request;
   request.set_with_leases(with_leases);
   request.set_standby_name(local_.node().settings->cluster_name);
-  auto state = Call<v1::SourceState>("/lockstep.v1.Standby/Describe", request, timeout);
+  auto state = Call<v1::SourceState>(methods::kStandbyDescribe.path, request, timeout);
   if (state.ok() && state->origin() != origin_) {
     return OtherCluster();
   }
@@ -120,14 +117,15 @@ absl::Status Member::Refresh() {
     }
     // Lockstep clusters of one name have the same cluster ID.
     LOCKSTEP_ASSIGN_OR_RETURN(const auto status,
-                              Call<v1::StatusResponse>("/lockstep.v1.Cluster/Status",
+                              Call<v1::StatusResponse>(methods::kNativeStatus.path,
                                                        v1::StatusRequest(), kRefreshTimeout));
     if (status.origin() != origin_) {
       return OtherCluster();
     }
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto range,
-                            Call<pb::RangeResponse>(kRangeMethod, EmptyRange(), kRefreshTimeout));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const auto range,
+      Call<pb::RangeResponse>(methods::kRange.path, EmptyRange(), kRefreshTimeout));
   revision_ = RevisionOf(range.header().revision());
   member_id_ = range.header().member_id();
   return absl::OkStatus();
@@ -135,7 +133,7 @@ absl::Status Member::Refresh() {
 
 absl::StatusOr<kv::AuthRow> Member::AuthState() const {
   const auto status =
-      Call<pb::AuthStatusResponse>("/etcdserverpb.Auth/AuthStatus", pb::AuthStatusRequest());
+      Call<pb::AuthStatusResponse>(methods::kAuthStatus.path, pb::AuthStatusRequest());
   if (status.ok()) {
     return kv::AuthRow{status->enabled(), std::max<std::uint64_t>(status->authrevision(), 1)};
   }
@@ -144,10 +142,10 @@ absl::StatusOr<kv::AuthRow> Member::AuthState() const {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(
       const auto users,
-      Call<pb::AuthUserListResponse>("/etcdserverpb.Auth/UserList", pb::AuthUserListRequest()));
+      Call<pb::AuthUserListResponse>(methods::kUserList.path, pb::AuthUserListRequest()));
   LOCKSTEP_ASSIGN_OR_RETURN(
       const auto roles,
-      Call<pb::AuthRoleListResponse>("/etcdserverpb.Auth/RoleList", pb::AuthRoleListRequest()));
+      Call<pb::AuthRoleListResponse>(methods::kRoleList.path, pb::AuthRoleListRequest()));
   if (!users.users().empty() || !roles.roles().empty()) {
     return absl::InvalidArgumentError(
         absl::StrCat(address_,
@@ -160,7 +158,8 @@ absl::StatusOr<kv::AuthRow> Member::AuthState() const {
 absl::StatusOr<std::vector<std::uint64_t>> Member::Alarms(pb::AlarmType type) const {
   pb::AlarmRequest request;
   request.set_alarm(type);
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto alarms, Call<pb::AlarmResponse>(kAlarmMethod, request));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto alarms,
+                            Call<pb::AlarmResponse>(methods::kAlarm.path, request));
   std::vector<std::uint64_t> members;
   for (const pb::AlarmMember& alarm : alarms.alarms()) {
     members.push_back(alarm.memberid());
@@ -185,7 +184,7 @@ absl::StatusOr<RemoteState> Member::State() const {
 absl::StatusOr<std::vector<LeaseId>> Member::LeaseIds() const {
   LOCKSTEP_ASSIGN_OR_RETURN(
       const auto list,
-      Call<pb::LeaseLeasesResponse>("/etcdserverpb.Lease/LeaseLeases", pb::LeaseLeasesRequest()));
+      Call<pb::LeaseLeasesResponse>(methods::kLeaseLeases.path, pb::LeaseLeasesRequest()));
   // etcd lists the leases that the member has applied.
   if (list.header().member_id() != member_id_) {
     return absl::UnavailableError(absl::StrCat(
@@ -233,9 +232,8 @@ absl::StatusOr<LeaseTtls> Member::TimesToLive(const std::vector<LeaseId>& ids) c
     for (std::size_t i = first; i < asked.size(); i += results.size()) {
       pb::LeaseTimeToLiveRequest request;
       request.set_id(Signed(asked[i].lease.value));
-      LOCKSTEP_ASSIGN_OR_RETURN(
-          const auto lease,
-          Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request));
+      LOCKSTEP_ASSIGN_OR_RETURN(const auto lease, Call<pb::LeaseTimeToLiveResponse>(
+                                                      methods::kLeaseTimeToLive.path, request));
       asked[i].time_to_live = Seconds(std::min(lease.grantedttl(), kTtlSecondsMax));
     }
     return absl::OkStatus();
@@ -264,13 +262,13 @@ absl::Status Member::SetFence(std::uint64_t fence, bool is_raised, Revision copi
     request.set_fence(fence);
     request.set_lift(!is_raised);
     request.set_copied_revision(copied.value);
-    return Call<v1::SourceState>("/lockstep.v1.Standby/Fence", request).status();
+    return Call<v1::SourceState>(methods::kStandbyFence.path, request).status();
   }
   pb::AlarmRequest request;
   request.set_action(is_raised ? pb::AlarmRequest::ACTIVATE : pb::AlarmRequest::DEACTIVATE);
   request.set_memberid(fence);
   request.set_alarm(pb::CORRUPT);
-  return Call<pb::AlarmResponse>(kAlarmMethod, request).status();
+  return Call<pb::AlarmResponse>(methods::kAlarm.path, request).status();
 }
 
 absl::StatusOr<pb::RangeResponse> Member::Range(const kv::KeyRange& keys, Revision revision,
@@ -282,7 +280,7 @@ absl::StatusOr<pb::RangeResponse> Member::Range(const kv::KeyRange& keys, Revisi
   request.set_limit(Signed(limit));
   request.set_count_only(limit == 0);
   request.set_serializable(true);
-  return Call<pb::RangeResponse>(kRangeMethod, request);
+  return Call<pb::RangeResponse>(methods::kRange.path, request);
 }
 
 // Only a canceled watch names the compacted revision. The read comes first, since another watch would send the history.
@@ -331,7 +329,7 @@ absl::StatusOr<std::unique_ptr<net::CallStream>> Member::Watch(Revision start,
   create.set_range_end(std::string(kv::kNoEnd));
   create.set_start_revision(Signed(start.value));
   create.set_fragment(true);
-  std::unique_ptr<net::CallStream> stream = Open("/etcdserverpb.Watch/Watch");
+  std::unique_ptr<net::CallStream> stream = Open(methods::kWatch.path);
   stream->Write(request.SerializeAsString());
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, Receive(*stream, kRefreshTimeout));
   LOCKSTEP_ASSIGN_OR_RETURN(const pb::WatchResponse created, ParseWatchResponse(bytes));

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 #include "server/node/standby/etcd_leases.h"
 #include "server/node/standby/etcd_users.h"
 #include "server/node/standby/fence.h"
@@ -238,7 +239,7 @@ absl::StatusOr<Revision> Replayer::Replay(const Member& etcd,
     ++i;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const auto response,
-                            etcd.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", request));
+                            etcd.Call<pb::TxnResponse>(methods::kTxn.path, request));
   if (!response.succeeded() && RevisionOf(response.header().revision()) == replayed_) {
     return Diverged(absl::StrCat("key ", QuoteKey(first.key), " differs at revision ",
                                  replayed_.value, kRestoreEtcd));
@@ -334,7 +335,7 @@ absl::Status Replayer::CopyCompaction(const Member& etcd) {
   pb::CompactionRequest request;
   request.set_revision(Signed(state.compacted.value));
   const absl::Status status =
-      etcd.Call<pb::CompactionResponse>("/etcdserverpb.KV/Compact", request).status();
+      etcd.Call<pb::CompactionResponse>(methods::kCompact.path, request).status();
   LOCKSTEP_RETURN_IF_ERROR(IsCompacted(status) ? absl::OkStatus() : status);
   compacted_ = state.compacted;
   return absl::OkStatus();

@@ -14,6 +14,7 @@
 #include "core/kv/format/digest.h"
 #include "core/kv/standby/codec.h"
 #include "server/node/etcd_files/changes.h"
+#include "server/node/rpc/method_table.h"
 #include "server/node/standby/change_writer.h"
 
 namespace lockstep::server::standby {
@@ -33,7 +34,7 @@ absl::Status Download(const Member& source, const std::filesystem::path& path) {
   const absl::Cleanup finish = [&report] { report(0); };
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file, files.Create(path, 0600));
   LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t free, files.FreeBytes(path.parent_path()));
-  const std::unique_ptr<net::CallStream> stream = source.Open("/etcdserverpb.Maintenance/Snapshot");
+  const std::unique_ptr<net::CallStream> stream = source.Open(methods::kSnapshot.path);
   stream->Write(pb::SnapshotRequest().SerializeAsString());
   stream->CloseWrites();
   for (std::uint64_t size = 0, written_back = 0;;) {

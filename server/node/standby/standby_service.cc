@@ -78,7 +78,7 @@ StandbyService::StandbyService(const ServiceContext* node)
     : node_(*node), monitor_(node->environment->NewMonitor()) {}
 
 template <class Request, class Operation>
-Rpc StandbyService::OperatorRpc(const char* path, Operation operation) {
+Rpc StandbyService::OperatorRpc(const methods::Row& row, Operation operation) {
   const auto serve = [this, operation](const Local& local, const Request& request) -> Response {
     LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
     if (state.cluster_version < raft::kOldestServedVersion) {
@@ -98,11 +98,11 @@ Rpc StandbyService::OperatorRpc(const char* path, Operation operation) {
              [serve, request](const Local& local) { return serve(local, request); }});
     return absl::OkStatus();
   };
-  return {path, Access::kRoot, "Standby", handle, rpc::kSlow};
+  return {row, handle};
 }
 
 template <class Request, class Operation>
-Rpc StandbyService::SourceRpc(const char* path, Operation operation) {
+Rpc StandbyService::SourceRpc(const methods::Row& row, Operation operation) {
   const auto handle = [this, operation](CallPtr& call) {
     LOCKSTEP_ASSIGN_OR_RETURN(const Request request, ParseStandbyRequest<Request>(*call));
     Enqueue({std::move(call), false, [operation, request](const Local& local) -> Response {
@@ -111,7 +111,7 @@ Rpc StandbyService::SourceRpc(const char* path, Operation operation) {
              }});
     return absl::OkStatus();
   };
-  return {path, Access::kRoot, "Standby", handle, rpc::kSlow};
+  return {row, handle};
 }
 
 RpcTable StandbyService::Rpcs() {
@@ -125,13 +125,12 @@ RpcTable StandbyService::Rpcs() {
   };
   using Empty = v1::StandbyStatusRequest;
   return {
-      {"/lockstep.v1.Standby/Status", Access::kUser, "Standby", &ServeStandbyStatus, rpc::kSlow},
-      OperatorRpc<v1::LinkRequest>("/lockstep.v1.Standby/Follow", without_worker(&Follow)),
-      OperatorRpc<v1::LinkRequest>("/lockstep.v1.Standby/Replay", without_worker(&Replay)),
-      OperatorRpc<v1::PromoteStandbyRequest>("/lockstep.v1.Standby/Promote",
-                                             without_worker(&Promote)),
-      OperatorRpc<v1::RetireRequest>("/lockstep.v1.Standby/Retire", &Retire),
-      OperatorRpc<Empty>("/lockstep.v1.Standby/Compare",
+      {methods::kStandbyStatus, &ServeStandbyStatus},
+      OperatorRpc<v1::LinkRequest>(methods::kStandbyFollow, without_worker(&Follow)),
+      OperatorRpc<v1::LinkRequest>(methods::kStandbyReplay, without_worker(&Replay)),
+      OperatorRpc<v1::PromoteStandbyRequest>(methods::kStandbyPromote, without_worker(&Promote)),
+      OperatorRpc<v1::RetireRequest>(methods::kStandbyRetire, &Retire),
+      OperatorRpc<Empty>(methods::kStandbyCompare,
                          [this](const Local& local, const LocalState& state, const Empty&) {
                            if (worker_ == nullptr) {
                              return state.link.urls().empty() ? NoLink() : HasDiverged(state.link);
@@ -141,19 +140,19 @@ RpcTable StandbyService::Rpcs() {
                            return absl::OkStatus();
                          }),
       OperatorRpc<v1::SwitchoverRequest>(
-          "/lockstep.v1.Standby/Switchover",
+          methods::kStandbySwitchover,
           [this](const Local& local, const LocalState& state,
                  const v1::SwitchoverRequest& request) {
             LOCKSTEP_RETURN_IF_ERROR(CheckClients(local, state, request));
             return Switchover(local, state, {request.fence_timeout_ns()});
           }),
-      OperatorRpc<v1::SwitchoverRequest>("/lockstep.v1.Standby/CheckClients", &CheckClients),
-      OperatorRpc<Empty>("/lockstep.v1.Standby/UndoSwitchover",
+      OperatorRpc<v1::SwitchoverRequest>(methods::kStandbyCheckClients, &CheckClients),
+      OperatorRpc<Empty>(methods::kStandbyUndoSwitchover,
                          [](const Local& local, const LocalState& state, const Empty&) {
                            return Undo(local, state);
                          }),
-      SourceRpc<v1::DescribeSourceRequest>("/lockstep.v1.Standby/Describe", &Describe),
-      SourceRpc<v1::FenceRequest>("/lockstep.v1.Standby/Fence", &Fence),
+      SourceRpc<v1::DescribeSourceRequest>(methods::kStandbyDescribe, &Describe),
+      SourceRpc<v1::FenceRequest>(methods::kStandbyFence, &Fence),
   };
 }
 

@@ -44,9 +44,9 @@ class StandbyService {
 
   // These return the row of a method for the operator, or for a standby.
   template <class Request, class Operation>
-  Rpc OperatorRpc(const char* path, Operation operation);
+  Rpc OperatorRpc(const methods::Row& row, Operation operation);
   template <class Request, class Operation>
-  Rpc SourceRpc(const char* path, Operation operation);
+  Rpc SourceRpc(const methods::Row& row, Operation operation);
   void Enqueue(Waiting waiting);
   std::optional<Waiting> TakeWaiting();
 

@@ -39,14 +39,7 @@ std::size_t JsonBodyBytesMax(const Settings& settings) {
 }
 
 rpc::Methods ClientMethods(LoopServices& services, const RpcTable& extra) {
-  rpc::Methods methods = services.EtcdMethods();
-  methods.merge(services.NativeMethods(extra));
-  rpc::AddReflection(
-      {kKvServiceName, "lockstep.v1.Cluster", "lockstep.v1.Inspect", "grpc.health.v1.Health",
-       "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
-       "etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"},
-      &methods);
-  return methods;
+  return services.ClientMethods(extra, rpc::ReflectionMethods());
 }
 
 OriginPolicy OriginPolicyOf(const Settings& settings) {

@@ -18,6 +18,8 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/port/http_policy.h"
 #include "server/node/rpc/call.h"
+#include "server/node/rpc/method_table.h"
+#include "server/node/rpc/request_cost.h"
 #include "server/shell/driver/driver.h"
 #include "server/shell/http/json_writer.h"
 
@@ -41,69 +43,10 @@ constexpr std::size_t kMessageBytes = 256;
 // A call that is charged less is small. A stream that reaches this charge is not read until its client has read the
 // responses.
 constexpr std::size_t kSmallCallBytes = 16 << 10;
+// What protobuf's translator keeps for each object of a body.
+constexpr std::uint64_t kTranslatedObjectBytes = 80;
 // Limits the parser's error text, which may quote the body.
 constexpr std::size_t kReasonBytesMax = 200;
-
-struct MethodPath {
-  std::string_view path;    // after "/v3"
-  std::string_view method;  // the gRPC path
-};
-
-constexpr MethodPath kPaths[] = {
-    {"/kv/range", "/etcdserverpb.KV/Range"},
-    {"/kv/put", "/etcdserverpb.KV/Put"},
-    {"/kv/deleterange", "/etcdserverpb.KV/DeleteRange"},
-    {"/kv/txn", "/etcdserverpb.KV/Txn"},
-    {"/kv/compaction", "/etcdserverpb.KV/Compact"},
-    {"/watch", "/etcdserverpb.Watch/Watch"},
-    {"/lease/grant", "/etcdserverpb.Lease/LeaseGrant"},
-    {"/lease/revoke", "/etcdserverpb.Lease/LeaseRevoke"},
-    {"/kv/lease/revoke", "/etcdserverpb.Lease/LeaseRevoke"},
-    {"/lease/keepalive", "/etcdserverpb.Lease/LeaseKeepAlive"},
-    {"/lease/timetolive", "/etcdserverpb.Lease/LeaseTimeToLive"},
-    {"/kv/lease/timetolive", "/etcdserverpb.Lease/LeaseTimeToLive"},
-    {"/lease/leases", "/etcdserverpb.Lease/LeaseLeases"},
-    {"/kv/lease/leases", "/etcdserverpb.Lease/LeaseLeases"},
-    {"/cluster/member/add", "/etcdserverpb.Cluster/MemberAdd"},
-    {"/cluster/member/remove", "/etcdserverpb.Cluster/MemberRemove"},
-    {"/cluster/member/update", "/etcdserverpb.Cluster/MemberUpdate"},
-    {"/cluster/member/list", "/etcdserverpb.Cluster/MemberList"},
-    {"/cluster/member/promote", "/etcdserverpb.Cluster/MemberPromote"},
-    {"/maintenance/alarm", "/etcdserverpb.Maintenance/Alarm"},
-    {"/maintenance/status", "/etcdserverpb.Maintenance/Status"},
-    {"/maintenance/defragment", "/etcdserverpb.Maintenance/Defragment"},
-    {"/maintenance/hash", "/etcdserverpb.Maintenance/Hash"},
-    {"/maintenance/hashkv", "/etcdserverpb.Maintenance/HashKV"},
-    {"/maintenance/snapshot", "/etcdserverpb.Maintenance/Snapshot"},
-    {"/maintenance/transfer-leadership", "/etcdserverpb.Maintenance/MoveLeader"},
-    {"/maintenance/downgrade", "/etcdserverpb.Maintenance/Downgrade"},
-    {"/auth/enable", "/etcdserverpb.Auth/AuthEnable"},
-    {"/auth/disable", "/etcdserverpb.Auth/AuthDisable"},
-    {"/auth/status", "/etcdserverpb.Auth/AuthStatus"},
-    {"/auth/authenticate", "/etcdserverpb.Auth/Authenticate"},
-    {"/auth/user/add", "/etcdserverpb.Auth/UserAdd"},
-    {"/auth/user/get", "/etcdserverpb.Auth/UserGet"},
-    {"/auth/user/list", "/etcdserverpb.Auth/UserList"},
-    {"/auth/user/delete", "/etcdserverpb.Auth/UserDelete"},
-    {"/auth/user/changepw", "/etcdserverpb.Auth/UserChangePassword"},
-    {"/auth/user/grant", "/etcdserverpb.Auth/UserGrantRole"},
-    {"/auth/user/revoke", "/etcdserverpb.Auth/UserRevokeRole"},
-    {"/auth/role/add", "/etcdserverpb.Auth/RoleAdd"},
-    {"/auth/role/get", "/etcdserverpb.Auth/RoleGet"},
-    {"/auth/role/list", "/etcdserverpb.Auth/RoleList"},
-    {"/auth/role/delete", "/etcdserverpb.Auth/RoleDelete"},
-    {"/auth/role/grant", "/etcdserverpb.Auth/RoleGrantPermission"},
-    {"/auth/role/revoke", "/etcdserverpb.Auth/RoleRevokePermission"},
-    {"/lock/lock", "/v3lockpb.Lock/Lock"},
-    {"/lock/unlock", "/v3lockpb.Lock/Unlock"},
-    {"/election/campaign", "/v3electionpb.Election/Campaign"},
-    {"/election/proclaim", "/v3electionpb.Election/Proclaim"},
-    {"/election/leader", "/v3electionpb.Election/Leader"},
-    {"/election/observe", "/v3electionpb.Election/Observe"},
-    {"/election/resign", "/v3electionpb.Election/Resign"},
-    {"/inspect/usage", "/lockstep.v1.Inspect/GetUsage"},
-    {"/inspect/activity", "/lockstep.v1.Inspect/GetActivity"},
-};
 
 // Returns "/kv/range" for "/v3/kv/range", or "" for a path outside the API.
 std::string_view WithoutPrefix(std::string_view path) {
@@ -214,16 +157,26 @@ std::vector<std::string_view> SplitValues(std::string_view body, std::size_t max
   return values;
 }
 
+// protobuf limits only the depth of objects, and allocates for each level of arrays.
+constexpr std::ptrdiff_t kArrayDepthMax = 100;
+
 struct Shape {
   std::ptrdiff_t object_depth = 0;
   std::ptrdiff_t array_depth = 0;
+  std::uint64_t objects = 0;
+  std::uint64_t longest_list = 0;  // of objects
 };
 
 Shape ShapeOf(std::string_view json) {
-  Shape deepest;
-  Shape here;
+  struct List {
+    std::ptrdiff_t object_depth = 0;
+    std::uint64_t objects = 0;
+  };
+  Shape shape;
+  std::ptrdiff_t object_depth = 0;
+  std::vector<List> open;
   char quote = 0;  // protobuf also accepts single quotes
-  for (std::size_t i = 0; i < json.size(); ++i) {
+  for (std::size_t i = 0; i < json.size() && shape.array_depth <= kArrayDepthMax; ++i) {
     const char next = json[i];
     if (quote != 0) {
       i += next == '\\' ? 1 : 0;
@@ -231,24 +184,29 @@ Shape ShapeOf(std::string_view json) {
     } else if (next == '"' || next == '\'') {
       quote = next;
     } else if (next == '{') {
-      deepest.object_depth = std::max(deepest.object_depth, ++here.object_depth);
+      ++shape.objects;
+      if (!open.empty() && open.back().object_depth == object_depth) {
+        shape.longest_list = std::max(shape.longest_list, ++open.back().objects);
+      }
+      shape.object_depth = std::max(shape.object_depth, ++object_depth);
+    } else if (next == '}') {
+      --object_depth;
     } else if (next == '[') {
-      deepest.array_depth = std::max(deepest.array_depth, ++here.array_depth);
-    } else {
-      here.object_depth -= next == '}' ? 1 : 0;
-      here.array_depth -= next == ']' ? 1 : 0;
+      open.push_back({.object_depth = object_depth});
+      shape.array_depth = std::max(shape.array_depth, std::ssize(open));
+    } else if (next == ']' && !open.empty()) {
+      open.pop_back();
     }
   }
-  return deepest;
+  return shape;
 }
 
 absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& type,
-                                     std::string_view json) {
+                                     std::string_view json, std::uint64_t operations_max,
+                                     MemoryLedger& ledger) {
   // protobuf prints 64 levels of messages: a deeper transaction would execute and get no response. Each
   // nested one is two objects, and the request with its innermost operation three more.
   constexpr int kNestingMax = 30;
-  // protobuf limits only the depth of objects, and allocates for each level of arrays.
-  constexpr int kArrayDepthMax = 100;
   const Shape shape = ShapeOf(json);
   if (type.ends_with(".TxnRequest") && shape.object_depth > 2 * kNestingMax + 3) {
     return absl::InvalidArgumentError(absl::StrCat("transactions are nested more than ",
@@ -257,6 +215,17 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
   if (shape.array_depth > kArrayDepthMax) {
     return absl::InvalidArgumentError(absl::StrCat(
         "invalid JSON request body: arrays are nested more than ", kArrayDepthMax, " deep"));
+  }
+  MemoryHold translating;
+  if (shape.objects > rpc::kDecodedOperationsMin) {
+    if (operations_max != 0 && shape.longest_list > operations_max) {
+      return Error(Reason::kTooManyOperations);
+    }
+    const std::uint64_t bytes = shape.objects * kTranslatedObjectBytes;
+    if (!rpc::HasMemoryToDecode(ledger, bytes)) {
+      return rpc::NoMemoryToDecode(ledger, bytes);
+    }
+    translating = MemoryHold(ledger.meter(MemoryAccount::kRequests), bytes);
   }
   google::protobuf::util::JsonParseOptions options;
   options.ignore_unknown_fields = true;
@@ -596,7 +565,7 @@ class Gateway::StreamResponse final : public HttpResponse {
       : gateway_(*gateway),
         route_(*route),
         stream_id_(++gateway->last_stream_),
-        is_long_lived_(route->is_long_lived || request.has_more),
+        is_long_lived_(route->row->Has(methods::kEndless) || request.has_more),
         outbox_(std::make_shared<Outbox>(std::move(wake), *route)) {
     gateway_.open_watches_ += is_long_lived_ ? 1 : 0;
     std::string body = std::exchange(request.body, {});
@@ -707,24 +676,23 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
   const auto call_budget = std::make_shared<MemoryMeter>(&ledger->meter(MemoryAccount::kRequests));
   const auto stream_budget =
       std::make_shared<MemoryMeter>(&ledger->meter(MemoryAccount::kRequests));
-  for (const auto& [path, name] : kPaths) {
-    Route& route = routes_[std::string(path)];
-    route.name = name;
-    const auto found = methods_.find(name);
-    std::string full_name = route.name.substr(1);
-    std::replace(full_name.begin(), full_name.end(), '/', '.');
-    const google::protobuf::MethodDescriptor* const described =
-        google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
-    if (found != methods_.end() && described != nullptr) {
+  for (const methods::Row* const row : methods::kAll) {
+    Route route{.row = row};
+    if (const auto found = methods_.find(row->path); found != methods_.end()) {
+      const google::protobuf::MethodDescriptor& described = methods::DescriptorOf(*row);
       route.method = &found->second;
-      route.request = type(described->input_type());
-      route.response = type(described->output_type());
-      route.client_streaming = described->client_streaming();
-      route.server_streaming = described->server_streaming();
-      route.is_long_lived = path == "/watch" || path == "/election/observe";
+      route.request = type(described.input_type());
+      route.response = type(described.output_type());
+      route.client_streaming = described.client_streaming();
+      route.server_streaming = described.server_streaming();
       route.pending = route.client_streaming ? stream_budget : call_budget;
       route.pending_bytes_max = pending_bytes_max;
       route.ledger = ledger;
+    }
+    for (const std::string_view path : row->routes) {
+      if (!path.empty()) {
+        routes_.emplace(path, route);
+      }
     }
   }
   slow_thread_ = std::thread([this] {
@@ -768,10 +736,9 @@ std::unique_ptr<HttpResponse> Gateway::Serve(HttpRequest request, std::function<
     return fail(StatusCode::kUnimplemented, "Method Not Allowed");
   }
   if (route.method == nullptr) {
-    const std::size_t slash = route.name.rfind('/');
     return fail(StatusCode::kUnimplemented,
-                absl::StrCat("unknown method ", route.name.substr(slash + 1), " for service ",
-                             route.name.substr(1, slash - 1)));
+                absl::StrCat("unknown method ", std::string(route.row->name()), " for service ",
+                             std::string(route.row->service())));
   }
   if (!request.received.ok()) {
     return std::make_unique<ErrorResponse>(request.received);
@@ -780,7 +747,7 @@ std::unique_ptr<HttpResponse> Gateway::Serve(HttpRequest request, std::function<
     return std::make_unique<UnaryResponse>(this, &route, std::move(request), std::move(wake));
   }
   request.has_more = request.has_more && route.client_streaming;
-  if ((route.is_long_lived || request.has_more) && open_watches_ >= watches_max_) {
+  if ((route.row->Has(methods::kEndless) || request.has_more) && open_watches_ >= watches_max_) {
     return std::make_unique<ErrorResponse>(Error(
         StatusCode::kResourceExhausted,
         "too many watches over HTTP: raise open-files-max and memory-bytes-max, or use gRPC"));
@@ -819,7 +786,8 @@ void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Ou
     Messages messages;
     std::size_t bytes = 0;
     for (const std::string_view value : values) {
-      absl::StatusOr<std::string> message = ReadJson(types, route.request, value);
+      absl::StatusOr<std::string> message =
+          ReadJson(types, route.request, value, route.method->operations_max, *route.ledger);
       if (!message.ok()) {
         outbox->Refund(charged);
         outbox->PutChunk(ErrorChunk(ToStatus(message.status())));

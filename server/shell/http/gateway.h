@@ -27,7 +27,7 @@ namespace lockstep::server::etcd {
 
 class Gateway {
  public:
-  // Serves those of `methods` that have a path, calling them through `run` on the port's thread. Their services must
+  // Serves those of `methods` that have a JSON route, calling them through `run` on the port's thread. Their services must
   // outlive the gateway.
   // At most `watches_max` watches, election observers and bidirectional WebSockets may be open, to leave connections to
   // others.
@@ -57,17 +57,16 @@ class Gateway {
   class UnaryResponse;
   using Messages = std::vector<std::string>;  // serialized protobuf
   struct Route {
+    const methods::Row* row = nullptr;
     const rpc::Method* method = nullptr;  // null: it is not served
-    std::string name;                     // "/etcdserverpb.KV/Range"
-    std::string request;                  // the type URLs of the messages
-    std::string response;
+    std::string request = {};             // the type URLs of the messages
+    std::string response = {};
     // As the .proto file declares them, however the method is implemented.
     bool client_streaming = false;
     bool server_streaming = false;
-    bool is_long_lived = false;            // lasts until the client disconnects
-    std::shared_ptr<MemoryMeter> pending;  // requests that await their responses
+    std::shared_ptr<MemoryMeter> pending = nullptr;  // requests that await their responses
     std::size_t pending_bytes_max = 0;
-    const MemoryLedger* ledger = nullptr;
+    MemoryLedger* ledger = nullptr;
   };
 
   std::unique_ptr<HttpResponse> Serve(HttpRequest request, std::function<void()> wake);

@@ -54,8 +54,7 @@ Rpc DiagnosticsRpc(std::function<std::string()> metrics, const NodeLog* log) {
     });
     return absl::OkStatus();
   };
-  return {"/lockstep.v1.Inspect/GetDiagnostics", Access::kRoot, "Status", serve,
-          rpc::kSlow | rpc::kDiagnostic};
+  return {methods::kGetDiagnostics, serve};
 }
 
 }  // namespace lockstep::server

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "server/node/base/version.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/observe/metrics.h"
 
 namespace lockstep::server {
@@ -35,14 +35,13 @@ struct TimedMethod {
   int bounds;
 };
 constexpr TimedMethod kTimedMethods[] = {
-    {"/etcdserverpb.Maintenance/Defragment", "etcd_disk_backend_defrag_duration_seconds",
+    {methods::kDefragment.path, "etcd_disk_backend_defrag_duration_seconds",
      "Duration of Defragment calls, which block no other request.", 0.1, 13},
-    {"/etcdserverpb.Maintenance/Snapshot", "etcd_disk_backend_snapshot_duration_seconds",
+    {methods::kSnapshot.path, "etcd_disk_backend_snapshot_duration_seconds",
      "Duration of Snapshot calls.", 0.01, 17},
-    {"/etcdserverpb.Maintenance/Hash", "etcd_mvcc_hash_duration_seconds", "Duration of Hash calls.",
+    {methods::kHash.path, "etcd_mvcc_hash_duration_seconds", "Duration of Hash calls.", 0.01, 15},
+    {methods::kHashKV.path, "etcd_mvcc_hash_rev_duration_seconds", "Duration of HashKV calls.",
      0.01, 15},
-    {"/etcdserverpb.Maintenance/HashKV", "etcd_mvcc_hash_rev_duration_seconds",
-     "Duration of HashKV calls.", 0.01, 15},
 };
 
 // Returns an object that observes its own lifetime.
@@ -72,15 +71,11 @@ void DescribeMembers(const NodeSample& sample, const Status& status, Scrape& scr
                sample.incoming.malformed + sample.queues.peer_dropped);
 }
 
-const char* TypeOf(const std::string& full_name) {
-  const google::protobuf::MethodDescriptor* const method =
-      google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
-  if (method == nullptr || (!method->client_streaming() && !method->server_streaming())) {
-    return "unary";
+const char* TypeOf(const google::protobuf::MethodDescriptor& method) {
+  if (!method.client_streaming()) {
+    return method.server_streaming() ? "server_stream" : "unary";
   }
-  return !method->client_streaming()   ? "server_stream"
-         : !method->server_streaming() ? "client_stream"
-                                       : "bidi_stream";
+  return method.server_streaming() ? "bidi_stream" : "client_stream";
 }
 
 }  // namespace
@@ -122,12 +117,10 @@ EtcdMetrics::EtcdMetrics(prometheus::Registry* registry)
 
 void EtcdMetrics::AddMethods(const rpc::Methods& methods) {
   for (const auto& [path, method] : methods) {
-    const std::size_t slash = path.rfind('/');
-    const std::string service = path.substr(1, slash - 1);
-    const std::string name = path.substr(slash + 1);
-    calls_.push_back({{{"grpc_method", name},
-                       {"grpc_service", service},
-                       {"grpc_type", TypeOf(absl::StrCat(service, ".", name))}},
+    const methods::Row& row = methods::RowAt(path);
+    calls_.push_back({{{"grpc_method", std::string(row.name())},
+                       {"grpc_service", std::string(row.service())},
+                       {"grpc_type", TypeOf(methods::DescriptorOf(row))}},
                       method.counts});
     if (const auto* const timed =
             std::ranges::find(kTimedMethods, std::string_view(path), &TimedMethod::path);
@@ -287,36 +280,32 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
 }
 
 prometheus::MetricFamily EtcdMetrics::HandlingTimes(const std::vector<Histogram*>& by_method) {
-  constexpr struct {
-    Method method;
-    const char* service;
-    const char* name;
-  } kRows[] = {
-      {"Put", "etcdserverpb.KV", "Put"},
-      {"Range", "etcdserverpb.KV", "Range"},
-      {"DeleteRange", "etcdserverpb.KV", "DeleteRange"},
-      {"Txn", "etcdserverpb.KV", "Txn"},
-      {"Compact", "etcdserverpb.KV", "Compact"},
-      {"LeaseGrant", "etcdserverpb.Lease", "LeaseGrant"},
-      {"LeaseRevoke", "etcdserverpb.Lease", "LeaseRevoke"},
-      {"LeaseTimeToLive", "etcdserverpb.Lease", "LeaseTimeToLive"},
-      {"Leases", "etcdserverpb.Lease", "LeaseLeases"},
-      {"Authenticate", "etcdserverpb.Auth", "Authenticate"},
-      {"Get", "lockstep.v1.Kv", "Get"},
-      {"Delete", "lockstep.v1.Kv", "Delete"},
-      {"PutIfAbsent", "lockstep.v1.Kv", "PutIfAbsent"},
-      {"CompareAndSet", "lockstep.v1.Kv", "CompareAndSet"},
-  };
+  constexpr const methods::Row* kRows[] = {&methods::kPut,
+                                           &methods::kRange,
+                                           &methods::kDeleteRange,
+                                           &methods::kTxn,
+                                           &methods::kCompact,
+                                           &methods::kLeaseGrant,
+                                           &methods::kLeaseRevoke,
+                                           &methods::kLeaseTimeToLive,
+                                           &methods::kLeaseLeases,
+                                           &methods::kAuthenticate,
+                                           &methods::kNativeGet,
+                                           &methods::kNativeDelete,
+                                           &methods::kNativePutIfAbsent,
+                                           &methods::kNativeCompareAndSet};
   prometheus::MetricFamily family;
   family.name = "grpc_server_handling_seconds";
   family.help =
       "Same as lockstep_request_duration_seconds, for keys, leases and logins. A method that both "
       "APIs have is listed under etcd's service.";
   family.type = prometheus::MetricType::Histogram;
-  for (const auto& [method, service, name] : kRows) {
-    prometheus::ClientMetric times = by_method[method.index()]->Collect();
-    if (times.histogram.sample_count != 0 || method == "Put") {  // most are never called
-      times.label = {{"grpc_method", name}, {"grpc_service", service}, {"grpc_type", "unary"}};
+  for (const methods::Row* const row : kRows) {
+    prometheus::ClientMetric times = by_method[Method(row->label).index()]->Collect();
+    if (times.histogram.sample_count != 0 || row == &methods::kPut) {  // most are never called
+      times.label = {{"grpc_method", std::string(row->name())},
+                     {"grpc_service", std::string(row->service())},
+                     {"grpc_type", "unary"}};
       family.metric.push_back(std::move(times));
     }
   }
@@ -357,7 +346,7 @@ void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
       }
       scrape.Gauge("etcd_disk_defrag_inflight", "1 during a Defragment call.",
                    counts->begun > ended);
-    } else if (service == "etcdserverpb.Watch" || method == "LeaseKeepAlive") {
+    } else if (service == methods::kWatch.service() || method == "LeaseKeepAlive") {
       scrape.Count(
           "etcd_network_server_stream_failures_total",
           "Streams that ended with INTERNAL or RESOURCE_EXHAUSTED, as after a malformed or "

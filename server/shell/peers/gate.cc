@@ -10,7 +10,7 @@
 #include "core/assert.h"
 #include "net/introduction.h"
 #include "server/node/native/cluster_service.h"
-#include "server/shell/peers/handover.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/rpc/socket.h"
 
 namespace lockstep::server {
@@ -19,11 +19,6 @@ namespace {
 constexpr char kNoProof[] =
     "the caller has not proved the peer secret. To join, copy the file 'peer-secret' from a "
     "member's data directory, and start the node with peer-secret-file (members.md)";
-
-bool IsOpenToStrangers(std::string_view path) {
-  return path == "/lockstep.v1.Cluster/Status" || path == "/lockstep.v1.Forming/Look" ||
-         path == kAskMethod || path == kGiveMethod;
-}
 
 }  // namespace
 
@@ -47,7 +42,8 @@ void PeerGate::Guard(rpc::Methods* methods) const {
         call->credentials = kv::Credentials::Member();
       } else if (RequiresProof()) {
         const bool is_open = IsClientPortOpenTo(*call->peer);
-        if (!IsOpenToStrangers(path) && !(is_open && path == "/lockstep.v1.Cluster/JoinCluster")) {
+        if (!methods::RowAt(path).Has(methods::kOpenToStrangers) &&
+            !(is_open && path == methods::kNativeJoinCluster.path)) {
           rpc::Refuse(std::move(call),
                       {.code = absl::StatusCode::kUnauthenticated, .text = kNoProof});
           return;

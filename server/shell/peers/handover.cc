@@ -14,6 +14,7 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/etcd_files/checksums.h"
 #include "server/node/rpc/invoke.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server {
 namespace {
@@ -48,9 +49,9 @@ SecretHandover::SecretHandover(const ServiceContext* node, PeerSecrets* secrets)
     : node_(*node), secrets_(*secrets), stored_(secrets->loaded()), changes_(*node->environment) {}
 
 void SecretHandover::AddTo(rpc::Methods* methods) {
-  (*methods)[kAskMethod] =
+  (*methods)[methods::kHandoverAsk.path] =
       HandoverMethod<v1::AskRequest>(std::bind_front(&SecretHandover::ServeAsk, this));
-  (*methods)[kGiveMethod] =
+  (*methods)[methods::kHandoverGive.path] =
       HandoverMethod<v1::GiveRequest>(std::bind_front(&SecretHandover::ServeGive, this));
 }
 
@@ -170,8 +171,8 @@ Instant SecretHandover::Ask(const std::string& address) {
   ask.set_cluster_id(node_.settings->cluster_id().value);
   ask.set_node_id(node_.settings->node_id.value);
   ask.set_digest(Sha256::Of(secrets_.ToText()));
-  const auto response =
-      rpc::Invoke<v1::AskResponse>(*node_.peer_transport, address, kAskMethod, ask, NewCall());
+  const auto response = rpc::Invoke<v1::AskResponse>(*node_.peer_transport, address,
+                                                     methods::kHandoverAsk.path, ask, NewCall());
   // After its upgrade, that member asks this one.
   const bool is_older = absl::IsUnimplemented(response.status());
   if (is_older) {
@@ -193,8 +194,8 @@ void SecretHandover::Give(const std::vector<std::string>& addresses, const std::
   give.set_nonce(nonce);
   give.set_secrets(secrets_.ToText());
   for (const std::string& address : addresses) {
-    const auto response =
-        rpc::Invoke<v1::GiveResponse>(*node_.peer_transport, address, kGiveMethod, give, NewCall());
+    const auto response = rpc::Invoke<v1::GiveResponse>(
+        *node_.peer_transport, address, methods::kHandoverGive.path, give, NewCall());
     if (response.ok()) {
       Learn(response->secrets());
       return;

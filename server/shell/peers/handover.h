@@ -30,9 +30,6 @@
 
 namespace lockstep::server {
 
-inline constexpr char kAskMethod[] = "/lockstep.v1.Handover/Ask";
-inline constexpr char kGiveMethod[] = "/lockstep.v1.Handover/Give";
-
 class SecretHandover {
  public:
   // Both must outlive this.

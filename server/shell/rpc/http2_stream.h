@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "server/node/rpc/call.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/rpc/http2_connection.h"
 
 namespace lockstep::server::rpc {
@@ -22,7 +23,7 @@ namespace lockstep::server::rpc {
 // A streaming call gets no more input while it has this many unsent bytes.
 inline constexpr std::size_t kUnsentPerStreamMax = Client::kWritableBelowBytes;
 
-inline constexpr std::string_view kLoginMethod = "/etcdserverpb.Auth/Authenticate";
+inline constexpr std::string_view kLoginMethod = methods::kAuthenticate.path;
 // The pseudo stream ID under which the result of a credential check returns.
 inline constexpr std::int32_t kCheckOrigin = -1;
 

@@ -4,16 +4,27 @@
 #include <google/protobuf/descriptor.pb.h>
 
 #include <set>
-#include <utility>
+#include <string>
 
 #include "net/proto/reflection_v1.pb.h"
 #include "net/proto/reflection_v1alpha.pb.h"
+#include "server/node/rpc/method_table.h"
 
 namespace lockstep::server::rpc {
 namespace {
 
 using google::protobuf::DescriptorPool;
 using google::protobuf::FileDescriptor;
+
+std::set<std::string> ClientServices() {
+  std::set<std::string> services;
+  for (const methods::Row* const row : methods::kAll) {
+    if (!row->Has(methods::kPeersOnly)) {
+      services.emplace(row->service());
+    }
+  }
+  return services;
+}
 
 // Adds `file` first, as tools expect, and then each transitive import once.
 template <class Response>
@@ -34,8 +45,7 @@ void AddFile(const FileDescriptor& file, std::set<const FileDescriptor*>* added,
 template <class Request, class Response>
 class Reflector final : public Exchange {
  public:
-  Reflector(const std::vector<std::string>* services, Client* client)
-      : services_(*services), client_(*client) {}
+  explicit Reflector(Client* client) : client_(*client) {}
 
   void OnMessage(std::string message) override {
     Request request;
@@ -56,7 +66,7 @@ class Reflector final : public Exchange {
         SetFileResponse(pool.FindFileContainingSymbol(request.file_containing_symbol()), &response);
         break;
       case Request::kListServices:
-        for (const std::string& service : services_) {
+        for (const std::string& service : ClientServices()) {
           response.mutable_list_services_response()->add_service()->set_name(service);
         }
         break;
@@ -79,29 +89,25 @@ class Reflector final : public Exchange {
     AddFile(*file, &added, response->mutable_file_descriptor_response());
   }
 
-  const std::vector<std::string>& services_;
   Client& client_;
 };
 
 template <class Request, class Response>
-Method MakeMethod(std::shared_ptr<const std::vector<std::string>> services) {
-  return {.open = [services = std::move(services)](Client* client) {
-    return std::make_unique<Reflector<Request, Response>>(services.get(), client);
+Method MakeMethod() {
+  return {.open = [](Client* client) {
+    return std::make_unique<Reflector<Request, Response>>(client);
   }};
 }
 
 }  // namespace
 
-void AddReflection(std::vector<std::string> services, Methods* methods) {
-  services.push_back("grpc.reflection.v1.ServerReflection");
-  services.push_back("grpc.reflection.v1alpha.ServerReflection");
-  const auto all = std::make_shared<const std::vector<std::string>>(std::move(services));
-  (*methods)["/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"] =
-      MakeMethod<grpc::reflection::v1::ServerReflectionRequest,
-                 grpc::reflection::v1::ServerReflectionResponse>(all);
-  (*methods)["/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"] =
-      MakeMethod<grpc::reflection::v1alpha::ServerReflectionRequest,
-                 grpc::reflection::v1alpha::ServerReflectionResponse>(all);
+Methods ReflectionMethods() {
+  namespace current = grpc::reflection::v1;
+  namespace alpha = grpc::reflection::v1alpha;
+  return {{methods::kReflection.path,
+           MakeMethod<current::ServerReflectionRequest, current::ServerReflectionResponse>()},
+          {methods::kReflectionAlpha.path,
+           MakeMethod<alpha::ServerReflectionRequest, alpha::ServerReflectionResponse>()}};
 }
 
 }  // namespace lockstep::server::rpc

@@ -3,16 +3,13 @@
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_REFLECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_REFLECTION_H_
 
-#include <string>
-#include <vector>
-
 #include "server/node/rpc/call.h"
 
 namespace lockstep::server::rpc {
 
-// Adds the v1 and v1alpha methods, which list themselves and `services`, such as "lockstep.v1.Kv".
+// Returns the v1 and v1alpha methods. They list the client port's services in the table of methods.
 // REQUIRES: the services' descriptors are linked in.
-void AddReflection(std::vector<std::string> services, Methods* methods);
+Methods ReflectionMethods();
 
 }  // namespace lockstep::server::rpc
 

@@ -1,5 +1,6 @@
 #include "core/kv/format/canonical_reader.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "server/tools/bench/api.h"
 #include "storage/status.h"
 
@@ -55,19 +56,19 @@ class EtcdApi : public Api {
         if (!request.extra_puts.empty()) {
           EncodePuts(request);
           call->SetRequest(txn_);
-          return "/etcdserverpb.KV/Txn";
+          return methods::kTxn.path;
         }
         [[fallthrough]];
       case Operation::kWatch:
         put_.set_key(request.key);
         put_.set_value(request.value);
         call->SetRequest(put_);
-        return "/etcdserverpb.KV/Put";
+        return methods::kPut.path;
       case Operation::kCompareAndSet:
       case Operation::kTxn:
         EncodeTransaction(request);
         call->SetRequest(update_);
-        return "/etcdserverpb.KV/Txn";
+        return methods::kTxn.path;
       case Operation::kLease:
       case Operation::kGrant:
       case Operation::kRevoke:
@@ -78,7 +79,7 @@ class EtcdApi : public Api {
         compaction.set_revision(static_cast<std::int64_t>(request.revision));
         compaction.set_physical(request.physical);
         call->SetRequest(compaction);
-        return "/etcdserverpb.KV/Compact";
+        return methods::kCompact.path;
       }
       default:
         const bool lists = request.operation == Operation::kList;
@@ -89,7 +90,7 @@ class EtcdApi : public Api {
         range_.set_revision(lists ? static_cast<std::int64_t>(request.revision) : 0);
         range_.set_serializable(request.operation == Operation::kGetSerializable);
         call->SetRequest(range_);
-        return "/etcdserverpb.KV/Range";
+        return methods::kRange.path;
     }
   }
 
@@ -127,9 +128,9 @@ class EtcdApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::string response,
-                              rpc::CallUnary(address, "/etcdserverpb.Maintenance/Status",
-                                             pb::StatusRequest(), timeout, tls()));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::CallUnary(address, methods::kStatus.path, pb::StatusRequest(), timeout, tls()));
     pb::StatusResponse status;
     if (!status.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": not an etcd status response");
@@ -201,20 +202,20 @@ class EtcdApi : public Api {
       pb::LeaseKeepAliveRequest renewal;
       renewal.set_id(lease);
       call->SetRequest(renewal);
-      return "/etcdserverpb.Lease/LeaseKeepAlive";
+      return methods::kLeaseKeepAlive.path;
     }
     if (Revokes(request)) {
       pb::LeaseRevokeRequest revoke;
       revoke.set_id(lease);
       call->SetRequest(revoke);
-      return "/etcdserverpb.Lease/LeaseRevoke";
+      return methods::kLeaseRevoke.path;
     }
     pb::LeaseGrantRequest grant;
     grant.set_id(lease);
     grant.set_ttl(request.operation == Operation::kGrant ? request.ttl.ns / Seconds(1).ns
                                                          : kShortLeaseSeconds);
     call->SetRequest(grant);
-    return "/etcdserverpb.Lease/LeaseGrant";
+    return methods::kLeaseGrant.path;
   }
 
   static std::optional<Response> DecodeLease(const Request& request, std::string_view message) {

@@ -1,5 +1,6 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/kv.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "server/tools/bench/api.h"
 #include "storage/status.h"
 
@@ -19,18 +20,18 @@ class LockstepApi : public Api {
         if (!request.extra_puts.empty()) {
           EncodePuts(request);
           call->SetRequest(txn_);
-          return "/lockstep.v1.Kv/Txn";
+          return methods::kNativeTxn.path;
         }
         SetSession(request, &put_);
         put_.set_key(request.key);
         put_.set_value(request.value);
         put_.set_without_previous(true);
         call->SetRequest(put_);
-        return "/lockstep.v1.Kv/Put";
+        return methods::kNativePut.path;
       case Operation::kCompareAndSet:
         EncodeTransaction(request);
         call->SetRequest(txn_);
-        return "/lockstep.v1.Kv/Txn";
+        return methods::kNativeTxn.path;
       default:
         get_.Clear();
         get_.add_keys(request.key);
@@ -39,7 +40,7 @@ class LockstepApi : public Api {
           get_.set_max_age_ms(max_age_.ns / 1'000'000);
         }
         call->SetRequest(get_);
-        return "/lockstep.v1.Kv/Get";
+        return methods::kNativeGet.path;
     }
   }
 
@@ -71,9 +72,9 @@ class LockstepApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::string response,
-                              rpc::CallUnary(address, "/lockstep.v1.Cluster/Status",
-                                             v1::StatusRequest(), timeout, tls()));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::CallUnary(address, methods::kNativeStatus.path, v1::StatusRequest(), timeout, tls()));
     v1::StatusResponse status;
     if (!status.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": not a Lockstep status response");
@@ -89,7 +90,7 @@ class LockstepApi : public Api {
     request.set_owner("lockstep-bench");
     LOCKSTEP_ASSIGN_OR_RETURN(
         const std::string response,
-        rpc::CallUnary(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls()));
+        rpc::CallUnary(address, methods::kNativeOpenSession.path, request, timeout, tls()));
     v1::OpenSessionResponse opened;
     if (!opened.ParseFromString(response) || opened.session_id() == 0) {
       return absl::UnavailableError(address.ToString() + ": cannot open a session");
@@ -101,7 +102,7 @@ class LockstepApi : public Api {
   void CloseSession(const Address& address, SessionId session, Duration timeout) override {
     v1::CloseSessionRequest request;
     request.set_session_id(session.value);
-    (void)rpc::CallUnary(address, "/lockstep.v1.Kv/CloseSession", request, timeout, tls());
+    (void)rpc::CallUnary(address, methods::kNativeCloseSession.path, request, timeout, tls());
   }
 
  private:

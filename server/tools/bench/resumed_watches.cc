@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/rpc/client_connection.h"
 #include "server/tools/bench/revisions.h"
 #include "server/tools/bench/watches.h"
@@ -23,7 +24,7 @@ absl::Status PutKeyUnderEach(const std::vector<WatchedKeys>& prefixes, const Add
     put.set_value("x");
     if (batch.success_size() == kKeysPerPutMax || &prefix == &prefixes.back()) {
       LOCKSTEP_RETURN_IF_ERROR(
-          rpc::CallUnary(address, "/etcdserverpb.KV/Txn", batch, timeout, tls).status());
+          rpc::CallUnary(address, methods::kTxn.path, batch, timeout, tls).status());
       batch.Clear();
     }
   }

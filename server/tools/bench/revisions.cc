@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
 #include "storage/status.h"
@@ -15,9 +16,8 @@ namespace {
 absl::StatusOr<etcdserverpb::RangeResponse> CallRange(const Address& address,
                                                       const etcdserverpb::RangeRequest& request,
                                                       Duration timeout, const rpc::TlsClient* tls) {
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const std::string bytes,
-      rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes,
+                            rpc::CallUnary(address, methods::kRange.path, request, timeout, tls));
   LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
   etcdserverpb::RangeResponse response;
   if (!response.ParseFromString(bytes)) {

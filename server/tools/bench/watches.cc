@@ -13,6 +13,7 @@
 #include "core/kv/format/canonical_reader.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/os/interrupt.h"
 #include "server/tools/bench/usage.h"
 #include "storage/status.h"
@@ -86,7 +87,7 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
   }
   watches->unconfirmed_ = keys.size();
   for (const std::unique_ptr<Stream>& stream : watches->streams_) {
-    stream->connection->Begin("/etcdserverpb.Watch/Watch", &stream->call);
+    stream->connection->Begin(methods::kWatch.path, &stream->call);
   }
   LOCKSTEP_RETURN_IF_ERROR(watches->WaitForCreation(timeout));
   return watches;

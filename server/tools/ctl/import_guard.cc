@@ -8,6 +8,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/shell/grpc_transport.h"
 #include "server/node/base/protection.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/rpc/tls_probe.h"
 
 namespace lockstep::server::ctl {
@@ -82,7 +83,7 @@ net::Outcome<etcdserverpb::MemberListResponse> MembersOf(const ImportGuard::Clus
                      net::MakeGrpcTransport(cluster.client->options()));
   net::Caller::Call call(caller, {}, net::Caller::Route::kAnyMember);
   return caller.Invoke<etcdserverpb::MemberListResponse>(
-      call, {"/etcdserverpb.Cluster/MemberList", net::Idempotency::kReadOnly},
+      call, {methods::kMemberList.path, net::Idempotency::kReadOnly},
       etcdserverpb::MemberListRequest());
 }
 
@@ -125,17 +126,17 @@ net::Outcome<bool> HasAuthentication(ImportGuard::Cluster& cluster) {
     etcd::RangeRequest read;
     read.set_key(std::string(1, '\0'));
     read.set_count_only(true);
-    return WasDenied(CallWithoutUser<etcd::RangeResponse>(cluster, "/etcdserverpb.KV/Range", read));
+    return WasDenied(CallWithoutUser<etcd::RangeResponse>(cluster, methods::kRange.path, read));
   }
-  const auto status = CallWithoutUser<etcd::AuthStatusResponse>(
-      cluster, "/etcdserverpb.Auth/AuthStatus", etcd::AuthStatusRequest());
+  const auto status = CallWithoutUser<etcd::AuthStatusResponse>(cluster, methods::kAuthStatus.path,
+                                                                etcd::AuthStatusRequest());
   if (!status.Is(net::ErrorCause::kUnimplemented)) {
     return status.done() ? status.value().enabled() : WasDenied(status);
   }
   etcd::AuthenticateRequest login;
   login.set_name("lockstepctl-import-probe");
-  return WasDenied(CallWithoutUser<etcd::AuthenticateResponse>(
-      cluster, "/etcdserverpb.Auth/Authenticate", login));
+  return WasDenied(
+      CallWithoutUser<etcd::AuthenticateResponse>(cluster, methods::kAuthenticate.path, login));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/check/api/step.h"
 
 namespace lockstep::sim {
@@ -59,12 +60,18 @@ ApiVerdict CheckApiCall(const Reference& reference, const ApiCall& call) {
   }
 }
 
-std::vector<std::string_view> ModeledMethods() {
-  std::vector<std::string_view> paths;
-  for (const MethodModel& model : MethodModels()) {
-    paths.push_back(model.path);
-  }
-  return paths;
+const std::vector<std::string_view>& ModeledMethods() {
+  static const std::vector<std::string_view> modeled = [] {
+    std::vector<std::string_view> paths;
+    for (const methods::Row* const row : methods::kAll) {
+      if (std::ranges::count(MethodModels(), std::string_view(row->path), &MethodModel::path) !=
+          0) {
+        paths.emplace_back(row->path);
+      }
+    }
+    return paths;
+  }();
+  return modeled;
 }
 
 }  // namespace lockstep::sim

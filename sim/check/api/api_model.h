@@ -49,8 +49,8 @@ struct ApiVerdict {
 // a Lock or Campaign is empty.
 ApiVerdict CheckApiCall(const Reference& reference, const ApiCall& call);
 
-// Returns their paths.
-std::vector<std::string_view> ModeledMethods();
+// Returns the paths of the rows in the table of methods that have a model.
+const std::vector<std::string_view>& ModeledMethods();
 
 }  // namespace lockstep::sim
 

@@ -5,6 +5,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/check/api/step.h"
 #include "sim/machine/sim_crypto.h"
 
@@ -191,23 +192,23 @@ void RoleGet(ApiStep& step, const pb::AuthRoleGetRequest& request,
 
 std::vector<MethodModel> AuthMethods() {
   return {
-      {"/etcdserverpb.Auth/AuthEnable", auth_methods::AuthEnable},
-      {"/etcdserverpb.Auth/AuthDisable", auth_methods::AuthDisable},
-      {"/etcdserverpb.Auth/AuthStatus", auth_methods::AuthStatus},
-      {"/etcdserverpb.Auth/Authenticate", auth_methods::Authenticate},
-      {"/etcdserverpb.Auth/UserAdd", auth_methods::UserAdd},
-      {"/etcdserverpb.Auth/UserGet", auth_methods::UserGet},
-      {"/etcdserverpb.Auth/UserList", auth_methods::UserList},
-      {"/etcdserverpb.Auth/UserDelete", auth_methods::UserDelete},
-      {"/etcdserverpb.Auth/UserChangePassword", auth_methods::UserChangePassword},
-      {"/etcdserverpb.Auth/UserGrantRole", auth_methods::UserGrantRole},
-      {"/etcdserverpb.Auth/UserRevokeRole", auth_methods::UserRevokeRole},
-      {"/etcdserverpb.Auth/RoleAdd", auth_methods::RoleAdd},
-      {"/etcdserverpb.Auth/RoleGet", auth_methods::RoleGet},
-      {"/etcdserverpb.Auth/RoleList", auth_methods::RoleList},
-      {"/etcdserverpb.Auth/RoleDelete", auth_methods::RoleDelete},
-      {"/etcdserverpb.Auth/RoleGrantPermission", auth_methods::RoleGrantPermission},
-      {"/etcdserverpb.Auth/RoleRevokePermission", auth_methods::RoleRevokePermission},
+      {methods::kAuthEnable.path, auth_methods::AuthEnable},
+      {methods::kAuthDisable.path, auth_methods::AuthDisable},
+      {methods::kAuthStatus.path, auth_methods::AuthStatus},
+      {methods::kAuthenticate.path, auth_methods::Authenticate},
+      {methods::kUserAdd.path, auth_methods::UserAdd},
+      {methods::kUserGet.path, auth_methods::UserGet},
+      {methods::kUserList.path, auth_methods::UserList},
+      {methods::kUserDelete.path, auth_methods::UserDelete},
+      {methods::kUserChangePassword.path, auth_methods::UserChangePassword},
+      {methods::kUserGrantRole.path, auth_methods::UserGrantRole},
+      {methods::kUserRevokeRole.path, auth_methods::UserRevokeRole},
+      {methods::kRoleAdd.path, auth_methods::RoleAdd},
+      {methods::kRoleGet.path, auth_methods::RoleGet},
+      {methods::kRoleList.path, auth_methods::RoleList},
+      {methods::kRoleDelete.path, auth_methods::RoleDelete},
+      {methods::kRoleGrantPermission.path, auth_methods::RoleGrantPermission},
+      {methods::kRoleRevokePermission.path, auth_methods::RoleRevokePermission},
   };
 }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/inspect.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/check/api/step.h"
 
 namespace lockstep::sim {
@@ -229,35 +230,35 @@ void Change(ApiStep& step, const Request&, Response&) {
 
 std::vector<MethodModel> ClusterMethods() {
   return {
-      {"/etcdserverpb.Maintenance/Status", cluster_methods::Status},
-      {"/etcdserverpb.Maintenance/Alarm", cluster_methods::Alarm},
-      {"/etcdserverpb.Maintenance/Defragment", cluster_methods::Defragment},
-      {"/etcdserverpb.Maintenance/Hash", cluster_methods::Hash},
-      {"/etcdserverpb.Maintenance/HashKV", cluster_methods::HashKV},
-      {"/etcdserverpb.Maintenance/Downgrade", cluster_methods::Downgrade},
-      {"/etcdserverpb.Maintenance/MoveLeader", cluster_methods::MoveLeader},
-      {"/etcdserverpb.Cluster/MemberList", cluster_methods::MemberList},
-      {"/etcdserverpb.Cluster/MemberAdd",
+      {methods::kStatus.path, cluster_methods::Status},
+      {methods::kAlarm.path, cluster_methods::Alarm},
+      {methods::kDefragment.path, cluster_methods::Defragment},
+      {methods::kHash.path, cluster_methods::Hash},
+      {methods::kHashKV.path, cluster_methods::HashKV},
+      {methods::kDowngrade.path, cluster_methods::Downgrade},
+      {methods::kMoveLeader.path, cluster_methods::MoveLeader},
+      {methods::kMemberList.path, cluster_methods::MemberList},
+      {methods::kMemberAdd.path,
        cluster_methods::EtcdChange<pb::MemberAddRequest, pb::MemberAddResponse>},
-      {"/etcdserverpb.Cluster/MemberRemove",
+      {methods::kMemberRemove.path,
        cluster_methods::EtcdChange<pb::MemberRemoveRequest, pb::MemberRemoveResponse>},
-      {"/etcdserverpb.Cluster/MemberUpdate",
+      {methods::kMemberUpdate.path,
        cluster_methods::EtcdChange<pb::MemberUpdateRequest, pb::MemberUpdateResponse>},
-      {"/etcdserverpb.Cluster/MemberPromote",
+      {methods::kMemberPromote.path,
        cluster_methods::EtcdChange<pb::MemberPromoteRequest, pb::MemberPromoteResponse>},
-      {"/lockstep.v1.Cluster/Status", cluster_methods::NodeStatus},
-      {"/lockstep.v1.Cluster/Members", cluster_methods::Members},
-      {"/lockstep.v1.Cluster/LeaveCluster", cluster_methods::Change<v1::LeaveClusterRequest>},
-      {"/lockstep.v1.Cluster/Promote", cluster_methods::Change<v1::PromoteRequest>},
-      {"/lockstep.v1.Cluster/Demote", cluster_methods::Change<v1::DemoteRequest>},
-      {"/lockstep.v1.Cluster/Replace", cluster_methods::Change<v1::ReplaceRequest>},
-      {"/lockstep.v1.Cluster/UpdateMember", cluster_methods::Change<v1::UpdateMemberRequest>},
-      {"/lockstep.v1.Cluster/JoinCluster",
+      {methods::kNativeStatus.path, cluster_methods::NodeStatus},
+      {methods::kNativeMembers.path, cluster_methods::Members},
+      {methods::kNativeLeaveCluster.path, cluster_methods::Change<v1::LeaveClusterRequest>},
+      {methods::kNativePromote.path, cluster_methods::Change<v1::PromoteRequest>},
+      {methods::kNativeDemote.path, cluster_methods::Change<v1::DemoteRequest>},
+      {methods::kNativeReplace.path, cluster_methods::Change<v1::ReplaceRequest>},
+      {methods::kNativeUpdateMember.path, cluster_methods::Change<v1::UpdateMemberRequest>},
+      {methods::kNativeJoinCluster.path,
        cluster_methods::Change<v1::JoinClusterRequest, v1::JoinClusterResponse>},
-      {"/lockstep.v1.Cluster/TransferLeadership",
+      {methods::kNativeTransferLeadership.path,
        cluster_methods::Change<v1::TransferLeadershipRequest, v1::TransferLeadershipResponse>},
-      {"/lockstep.v1.Inspect/GetUsage", cluster_methods::GetUsage},
-      {"/lockstep.v1.Inspect/GetActivity", cluster_methods::GetActivity},
+      {methods::kGetUsage.path, cluster_methods::GetUsage},
+      {methods::kGetActivity.path, cluster_methods::GetActivity},
   };
 }
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/check/api/transaction.h"
 
 namespace lockstep::sim {
@@ -188,18 +189,18 @@ void Leader(ApiStep& step, const v3electionpb::LeaderRequest& request,
 
 std::vector<MethodModel> KvMethods() {
   return {
-      {"/etcdserverpb.KV/Range", kv_methods::Range},
-      {"/etcdserverpb.KV/RangeStream", kv_methods::RangeStream},
-      {"/etcdserverpb.KV/Put", kv_methods::Put},
-      {"/etcdserverpb.KV/DeleteRange", kv_methods::DeleteRange},
-      {"/etcdserverpb.KV/Txn", kv_methods::Txn},
-      {"/etcdserverpb.KV/Compact", kv_methods::Compact},
-      {"/v3lockpb.Lock/Lock", kv_methods::Lock},
-      {"/v3lockpb.Lock/Unlock", kv_methods::Unlock},
-      {"/v3electionpb.Election/Campaign", kv_methods::Campaign},
-      {"/v3electionpb.Election/Proclaim", kv_methods::Proclaim},
-      {"/v3electionpb.Election/Resign", kv_methods::Resign},
-      {"/v3electionpb.Election/Leader", kv_methods::Leader},
+      {methods::kRange.path, kv_methods::Range},
+      {methods::kRangeStream.path, kv_methods::RangeStream},
+      {methods::kPut.path, kv_methods::Put},
+      {methods::kDeleteRange.path, kv_methods::DeleteRange},
+      {methods::kTxn.path, kv_methods::Txn},
+      {methods::kCompact.path, kv_methods::Compact},
+      {methods::kLock.path, kv_methods::Lock},
+      {methods::kUnlock.path, kv_methods::Unlock},
+      {methods::kCampaign.path, kv_methods::Campaign},
+      {methods::kProclaim.path, kv_methods::Proclaim},
+      {methods::kResign.path, kv_methods::Resign},
+      {methods::kLeader.path, kv_methods::Leader},
   };
 }
 

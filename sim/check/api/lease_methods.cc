@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "server/node/rpc/method_table.h"
 #include "sim/check/api/step.h"
 
 namespace lockstep::sim {
@@ -106,11 +107,11 @@ void LeaseLeases(ApiStep& step, const pb::LeaseLeasesRequest&, pb::LeaseLeasesRe
 
 std::vector<MethodModel> LeaseMethods() {
   return {
-      {"/etcdserverpb.Lease/LeaseGrant", lease_methods::LeaseGrant},
-      {"/etcdserverpb.Lease/LeaseRevoke", lease_methods::LeaseRevoke},
-      {"/etcdserverpb.Lease/LeaseKeepAlive", lease_methods::LeaseKeepAlive},
-      {"/etcdserverpb.Lease/LeaseTimeToLive", lease_methods::LeaseTimeToLive},
-      {"/etcdserverpb.Lease/LeaseLeases", lease_methods::LeaseLeases},
+      {methods::kLeaseGrant.path, lease_methods::LeaseGrant},
+      {methods::kLeaseRevoke.path, lease_methods::LeaseRevoke},
+      {methods::kLeaseKeepAlive.path, lease_methods::LeaseKeepAlive},
+      {methods::kLeaseTimeToLive.path, lease_methods::LeaseTimeToLive},
+      {methods::kLeaseLeases.path, lease_methods::LeaseLeases},
   };
 }
 

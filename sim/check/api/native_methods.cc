@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include "server/node/rpc/method_table.h"
 #include "sim/check/api/transaction.h"
 
 namespace lockstep::sim {
@@ -336,19 +337,19 @@ void Query(ApiStep& step, const v1::QueryRequest& request, v1::QueryResponse&) {
 
 std::vector<MethodModel> NativeMethods() {
   return {
-      {"/lockstep.v1.Kv/Put", native_methods::Put},
-      {"/lockstep.v1.Kv/Get", native_methods::Get},
-      {"/lockstep.v1.Kv/Delete", native_methods::Delete},
-      {"/lockstep.v1.Kv/PutIfAbsent", native_methods::PutIfAbsent},
-      {"/lockstep.v1.Kv/CompareAndSet", native_methods::CompareAndSet},
-      {"/lockstep.v1.Kv/Txn", native_methods::Txn},
-      {"/lockstep.v1.Kv/Execute", native_methods::Execute},
-      {"/lockstep.v1.Kv/OpenSession", native_methods::OpenSession},
-      {"/lockstep.v1.Kv/CloseSession", native_methods::CloseSession},
-      {"/lockstep.v1.Kv/Sessions", native_methods::Sessions},
-      {"/lockstep.v1.Kv/AdvanceRevision", native_methods::AdvanceRevision},
-      {"/lockstep.v1.Kv/Apply", native_methods::Apply},
-      {"/lockstep.v1.Kv/Query", native_methods::Query},
+      {methods::kNativePut.path, native_methods::Put},
+      {methods::kNativeGet.path, native_methods::Get},
+      {methods::kNativeDelete.path, native_methods::Delete},
+      {methods::kNativePutIfAbsent.path, native_methods::PutIfAbsent},
+      {methods::kNativeCompareAndSet.path, native_methods::CompareAndSet},
+      {methods::kNativeTxn.path, native_methods::Txn},
+      {methods::kNativeExecute.path, native_methods::Execute},
+      {methods::kNativeOpenSession.path, native_methods::OpenSession},
+      {methods::kNativeCloseSession.path, native_methods::CloseSession},
+      {methods::kNativeSessions.path, native_methods::Sessions},
+      {methods::kNativeAdvanceRevision.path, native_methods::AdvanceRevision},
+      {methods::kNativeApply.path, native_methods::Apply},
+      {methods::kNativeQuery.path, native_methods::Query},
   };
 }
 

@@ -6,6 +6,7 @@
 
 #include "net/client.h"
 #include "net/status.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/fail.h"
 #include "sim/base/pick.h"
 #include "sim/history/linearizability.h"
@@ -74,9 +75,9 @@ template <class Response>
 std::optional<net::Error> MovingClients::Call(const SimNode& node, const std::string& method,
                                               const google::protobuf::MessageLite& request,
                                               Response* response) {
-  const net::CallResult result = transport_.Call(
-      node.addresses().client.ToString(), "/etcdserverpb." + method, request.SerializeAsString(),
-      {.deadline = process_.Now() + kMovingCallTimeout});
+  const net::CallResult result =
+      transport_.Call(node.addresses().client.ToString(), method, request.SerializeAsString(),
+                      {.deadline = process_.Now() + kMovingCallTimeout});
   if (!result.status.ok()) {
     return net::ErrorOfEtcd(result.status);
   }
@@ -128,7 +129,7 @@ void MovingClients::UseRegisters() {
       etcd_pb::TxnRequest request;
       AddPut(called.key, *called.value, 0, &request);
       etcd_pb::TxnResponse response;
-      if (!(error = Call(node, "KV/Txn", request, &response))) {
+      if (!(error = Call(node, methods::kTxn.path, request, &response))) {
         CheckPut(called, RevisionIn(response.header()));
         preferred_ = SiteOf(node);
         last_write_.at(preferred_) = std::max(last_write_.at(preferred_), began);
@@ -138,7 +139,7 @@ void MovingClients::UseRegisters() {
       request.set_key(called.key);
       request.set_serializable(random_.Chance(1, 4));
       etcd_pb::RangeResponse response;
-      error = Call(node, "KV/Range", request, &response);
+      error = Call(node, methods::kRange.path, request, &response);
       history::Operation& read = history_.operations[index];
       read.linearizable = !request.serializable() && !was_stale && !MayBeStale(node);
       read.seen = response.kvs().empty() ? history::Value() : response.kvs(0).value();
@@ -214,7 +215,7 @@ void MovingClients::WriteInBulk() {
       }
     }
     etcd_pb::TxnResponse response;
-    Call(ChooseMember(), "KV/Txn", request, &response);
+    Call(ChooseMember(), methods::kTxn.path, request, &response);
   }
 }
 
@@ -226,7 +227,7 @@ void MovingClients::Administer() {
       request.set_name(absl::StrCat("role-", round));
       etcd_pb::AuthRoleAddResponse response;
       const SimNode& node = ChooseMember();
-      if (!Call(node, "Auth/RoleAdd", request, &response) && !MayBeStale(node)) {
+      if (!Call(node, methods::kRoleAdd.path, request, &response) && !MayBeStale(node)) {
         roles_.push_back(request.name());
       }
     } else if (limits.compacts && acknowledged_ > Revision{4}) {
@@ -234,7 +235,7 @@ void MovingClients::Administer() {
       request.set_revision(static_cast<std::int64_t>(acknowledged_.value - random_.Below(3)));
       compacted_ = std::max(compacted_, Revision{static_cast<std::uint64_t>(request.revision())});
       etcd_pb::CompactionResponse response;
-      Call(ChooseMember(), "KV/Compact", request, &response);
+      Call(ChooseMember(), methods::kCompact.path, request, &response);
     }
   }
 }
@@ -248,7 +249,7 @@ void MovingClients::HoldLeases(std::int64_t first_id) {
     grant.set_id(id);
     grant.set_ttl(seconds);
     etcd_pb::LeaseGrantResponse granted;
-    if (Call(ChooseMember(), "Lease/LeaseGrant", grant, &granted)) {
+    if (Call(ChooseMember(), methods::kLeaseGrant.path, grant, &granted)) {
       ++id;
       continue;
     }
@@ -257,7 +258,7 @@ void MovingClients::HoldLeases(std::int64_t first_id) {
       etcd_pb::TxnRequest put;
       AddPut(holding.key, "v", id, &put);
       etcd_pb::TxnResponse response;
-      Call(ChooseMember(), "KV/Txn", put, &response);
+      Call(ChooseMember(), methods::kTxn.path, put, &response);
     }
     bool is_alive = true;
     for (const SimTime end = clusters_.now() + Milliseconds(random_.Between(0, holding_max));
@@ -271,7 +272,7 @@ void MovingClients::HoldLeases(std::int64_t first_id) {
     etcd_pb::LeaseRevokeResponse revoked;
     // An ID is granted again, with another TTL, only if no revocation can still arrive.
     if (!is_alive || random_.Chance(1, 3) ||
-        Call(ChooseMember(), "Lease/LeaseRevoke", revoke, &revoked)) {
+        Call(ChooseMember(), methods::kLeaseRevoke.path, revoke, &revoked)) {
       abandoned_.emplace_back(holding.key, clusters_.now());
       ++id;
     }
@@ -283,9 +284,8 @@ bool MovingClients::KeepAlive(Holding& holding) {
   const SimTime began = clusters_.now();
   const bool was_stale = MayBeStale(node);
   const Instant deadline = process_.Now() + kMovingCallTimeout;
-  const std::unique_ptr<net::CallStream> stream =
-      transport_.Open(node.addresses().client.ToString(), "/etcdserverpb.Lease/LeaseKeepAlive",
-                      {.deadline = deadline});
+  const std::unique_ptr<net::CallStream> stream = transport_.Open(
+      node.addresses().client.ToString(), methods::kLeaseKeepAlive.path, {.deadline = deadline});
   etcd_pb::LeaseKeepAliveRequest request;
   request.set_id(holding.lease);
   stream->Write(request.SerializeAsString());
@@ -333,7 +333,7 @@ void MovingClients::Watch() {
     const bool must_resume =
         SiteOf(node) == clusters_.ledger().author() && clusters_.ledger().HasData(node);
     const std::unique_ptr<net::CallStream> stream =
-        transport_.Open(node.addresses().client.ToString(), "/etcdserverpb.Watch/Watch", {});
+        transport_.Open(node.addresses().client.ToString(), methods::kWatch.path, {});
     etcd_pb::WatchRequest request;
     request.mutable_create_request()->set_key("a");
     request.mutable_create_request()->set_range_end("z");

@@ -5,6 +5,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/machine/sim_crypto.h"
 #include "sim/workload/requests/values.h"
 
@@ -135,7 +136,7 @@ bool ApiClient::LogIn(const std::string& name, const std::string& password) {
   pb::AuthenticateRequest request;
   request.set_name(name);
   request.set_password(password);
-  const auto called = Call<pb::AuthenticateResponse>("/etcdserverpb.Auth/Authenticate", request);
+  const auto called = Call<pb::AuthenticateResponse>(methods::kAuthenticate.path, request);
   user_.Require(called.error != ApiError::kTooManyRequests ||
                     called.status.code == absl::StatusCode::kUnavailable,
                 "watch-resumption", called.start,

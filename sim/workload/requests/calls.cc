@@ -4,18 +4,18 @@
 #include <deque>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/workload/requests/generator.h"
 #include "sim/workload/requests/values.h"
 
 namespace lockstep::sim {
 namespace {
 
-constexpr std::string_view kKeepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
-
 // Each request gets a response, and the stream ends after the last.
 void RunKeepAliveStream(User& user, ApiClient& client) {
   CallStart start = user.Begin(user.DrawMember());
-  const std::unique_ptr<net::CallStream> stream = client.Open(start.member, kKeepAlivePath);
+  const std::unique_ptr<net::CallStream> stream =
+      client.Open(start.member, methods::kLeaseKeepAlive.path);
   std::deque<SentRenewal> sent;
   for (bool is_open = true; is_open || !sent.empty();) {
     if (is_open && user.OneIn(5)) {
@@ -56,14 +56,14 @@ std::string_view DrawMethod(User& user, std::initializer_list<MethodShare> share
 }
 
 void CallGenerated(User& user, ApiClient& client, std::string_view method) {
-  if (method == kKeepAlivePath) {
+  if (method == methods::kLeaseKeepAlive.path) {
     return RunKeepAliveStream(user, client);
   }
   const google::protobuf::MethodDescriptor& schema = MethodAt(method);
   const auto* const session = schema.input_type()->FindFieldByName("session");
-  if ((session != nullptr || method.ends_with("/CloseSession")) && user.session == 0 &&
+  if ((session != nullptr || method == methods::kNativeCloseSession.path) && user.session == 0 &&
       !user.OneIn(4)) {
-    CallGenerated(user, client, "/lockstep.v1.Kv/OpenSession");
+    CallGenerated(user, client, methods::kNativeOpenSession.path);
   }
   const auto request = NewMessage(schema.input_type());
   const auto response = NewMessage(schema.output_type());
@@ -143,7 +143,8 @@ bool ReadRenewal(User& user, const ApiClient& client, net::CallStream& stream,
     answered = sent.begin();
   }
   client.Check(answered->start, status,
-               {kKeepAlivePath, answered->request, response, ErrorsOf(status, kKeepAlivePath)});
+               {methods::kLeaseKeepAlive.path, answered->request, response,
+                ErrorsOf(status, methods::kLeaseKeepAlive.path)});
   sent.erase(answered);
   return has_response;
 }

@@ -8,15 +8,15 @@
 #include <initializer_list>
 #include <string_view>
 
+#include "server/node/rpc/method_table.h"
 #include "sim/workload/requests/api_client.h"
 
 namespace lockstep::sim {
 
 // The methods whose streams have scripts of their own, in place of a model.
 inline constexpr std::string_view kScriptedMethods[] = {
-    "/etcdserverpb.Watch/Watch", "/etcdserverpb.Maintenance/Snapshot",
-    "/v3electionpb.Election/Observe", "/grpc.health.v1.Health/Check",
-    "/grpc.health.v1.Health/Watch"};
+    methods::kWatch.path, methods::kSnapshot.path, methods::kObserve.path,
+    methods::kHealthCheck.path, methods::kHealthWatch.path};
 
 struct MethodShare {
   std::string_view part;  // of a path

@@ -10,6 +10,7 @@
 #include "core/assert.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/election.pb.h"
+#include "server/node/rpc/method_row.h"
 #include "sim/base/pick.h"
 #include "sim/workload/requests/values.h"
 
@@ -403,12 +404,7 @@ void Fill(User& user, Message& message, RequestShape shape) {
 }  // namespace
 
 const google::protobuf::MethodDescriptor& MethodAt(std::string_view path) {
-  std::string name(path.substr(1));
-  std::ranges::replace(name, '/', '.');
-  const auto* const method =
-      google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
-  CORE_ASSERT(method != nullptr);
-  return *method;
+  return methods::DescriptorOf(methods::RowAt(path));
 }
 
 std::unique_ptr<google::protobuf::Message> NewMessage(const google::protobuf::Descriptor* type) {

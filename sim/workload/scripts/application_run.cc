@@ -11,6 +11,7 @@
 #include "core/assert.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/report/traced_transport.h"
 #include "sim/trace/describe.h"
 
@@ -68,12 +69,12 @@ class ApplicationRun::Transport final : public net::StreamingTransport {
                .was_sent = false}};
     }
     run_.trace_.Add(FingerprintOf(request));
-    if (world_.recorder.on() && method == "/lockstep.v1.Kv/Apply") {
+    if (world_.recorder.on() && method == methods::kNativeApply.path) {
       RememberCommand(request);
     }
     net::CallResult result = CountedCall(address, method, request, parameters);
     const bool is_for_machine =
-        method == "/lockstep.v1.Kv/Apply" || method == "/lockstep.v1.Kv/Query";
+        method == methods::kNativeApply.path || method == methods::kNativeQuery.path;
     if (is_for_machine && result.status.code == absl::StatusCode::kInvalidArgument &&
         !world_.plan.settings.application->expects_rejections) {
       throw Violation(

@@ -11,6 +11,7 @@
 #include "net/client.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/kv.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/machine/sim_crypto.h"
 #include "sim/workload/requests/calls.h"
 #include "sim/workload/requests/values.h"
@@ -43,10 +44,10 @@ void UseGuardedLease(User& user, ApiClient& client) {
   pb::PutRequest put;
   put.set_key(user.DrawKey());
   put.set_lease(GrantLease(user, 0, 20 * user.election_timeout().ns / Seconds(1).ns));
-  ApiClient(user).Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+  ApiClient(user).Call<pb::PutResponse>(methods::kPut.path, put);
   user.world.leases.push_back({static_cast<std::uint64_t>(put.lease())});
   put.set_key(user.DrawKey());
-  client.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+  client.Call<pb::PutResponse>(methods::kPut.path, put);
   for (int i = 0; i < 2; ++i) {
     CallGenerated(user, client, DrawMethod(user, {{"LeaseGrant", 0}, {"Lease/", 1}}));
   }
@@ -61,8 +62,7 @@ void WatchGuardedKeys(User& user, ApiClient& client) {
   request.mutable_create_request()->set_range_end(keys.end);
   const CallStart start = user.Begin(user.DrawMember());
   const Index first = client.OldestState(start.member);
-  const std::unique_ptr<net::CallStream> stream =
-      client.Open(start.member, "/etcdserverpb.Watch/Watch");
+  const std::unique_ptr<net::CallStream> stream = client.Open(start.member, methods::kWatch.path);
   stream->Write(request.SerializeAsString());
   pb::WatchResponse response;
   if (!User::Read(*stream, user.Deadline(), &response)) {
@@ -84,11 +84,11 @@ void WatchGuardedKeys(User& user, ApiClient& client) {
     pb::AuthUserRevokeRoleRequest revoke;
     revoke.set_name(owner.name);
     revoke.set_role(DrawRoleName(user));
-    root.Call<pb::AuthUserRevokeRoleResponse>("/etcdserverpb.Auth/UserRevokeRole", revoke);
+    root.Call<pb::AuthUserRevokeRoleResponse>(methods::kUserRevokeRole.path, revoke);
   }
   pb::PutRequest put;
   put.set_key(keys.key);
-  root.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+  root.Call<pb::PutResponse>(methods::kPut.path, put);
 
   const Reference& reference = user.world.judge.reference();
   const auto is_denied = [&](const ModelAuth& auth) {
@@ -141,7 +141,7 @@ void UseForeignSession(User& user, ApiClient& client) {
   open.set_time_to_live_ms(
       static_cast<std::uint64_t>(10 * user.election_timeout().ns / Milliseconds(1).ns));
   open.set_forward(true);
-  const auto opened = client.Call<v1::OpenSessionResponse>("/lockstep.v1.Kv/OpenSession", open);
+  const auto opened = client.Call<v1::OpenSessionResponse>(methods::kNativeOpenSession.path, open);
   if (!opened.ok()) {
     return;
   }
@@ -156,7 +156,7 @@ void UseForeignSession(User& user, ApiClient& client) {
   put.mutable_session()->set_sequence(1);
   put.mutable_session()->set_forward(true);
   const NodeId member = user.DrawMember();
-  const std::unique_ptr<net::CallStream> written = client.Open(member, "/lockstep.v1.Kv/Put");
+  const std::unique_ptr<net::CallStream> written = client.Open(member, methods::kNativePut.path);
   written->Write(put.SerializeAsString());
   if (user.OneIn(2)) {
     written->Read(user.Deadline());  // else both are in flight together
@@ -164,7 +164,7 @@ void UseForeignSession(User& user, ApiClient& client) {
   user.transport.headers() = other.headers();
   v1::TxnRequest nothing;
   *nothing.mutable_session() = put.session();
-  const auto called = user.Call<v1::TxnResponse>(member, "/lockstep.v1.Kv/Txn", nothing);
+  const auto called = user.Call<v1::TxnResponse>(member, methods::kNativeTxn.path, nothing);
   std::set<std::string> owners;
   const bool may_use = client.AnySince(
       std::min(first, Index{opened.response.session_id()}), [&](const ModelAuth& auth) {
@@ -176,7 +176,7 @@ void UseForeignSession(User& user, ApiClient& client) {
   v1::CloseSessionRequest close;
   close.set_session_id(opened.response.session_id());
   close.set_forward(true);
-  user.Call<v1::CloseSessionResponse>(member, "/lockstep.v1.Kv/CloseSession", close);
+  user.Call<v1::CloseSessionResponse>(member, methods::kNativeCloseSession.path, close);
   user.transport.headers().clear();
 }
 
@@ -189,7 +189,7 @@ void CallOutsideModel(User& user, ApiClient& client) {
   v1::TransferLeadershipRequest transfer;
   transfer.set_node_id(99);  // no member
   if (user.settings().auth == 2 && user.OneIn(2)) {
-    constexpr std::string_view kMethod = "/lockstep.v1.Cluster/TransferLeadership";
+    constexpr std::string_view kMethod = methods::kNativeTransferLeadership.path;
     first = {};
     sender = sender.proof == Proof::kCertificate ? kv::Credentials() : sender;
     const net::CallStatus status =
@@ -201,7 +201,7 @@ void CallOutsideModel(User& user, ApiClient& client) {
     error = status.text.ends_with("is not a voter") ? ApiError::kNone : Classify(status, kMethod);
   } else {
     const std::unique_ptr<net::CallStream> stream =
-        client.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
+        client.Open(start.member, methods::kSnapshot.path);
     stream->Write("");
     error = stream->Read(user.Deadline()).has_value() ? ApiError::kNone : Classify(EndOf(*stream));
   }
@@ -227,8 +227,8 @@ void KeepTokenAlive(User& user, ApiClient& client) {
   }
   for (int i = 0; i < 3; ++i) {
     user.process.Sleep(user.election_timeout() * 3);
-    const auto called = client.Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status",
-                                                        pb::StatusRequest(), start.member);
+    const auto called =
+        client.Call<pb::StatusResponse>(methods::kStatus.path, pb::StatusRequest(), start.member);
     if (!called.ok()) {
       const bool has_excuse = called.error != ApiError::kInvalidToken || user.HasTinyLimits() ||
                               !user.MustProgress(start) ||
@@ -261,7 +261,7 @@ void ReconnectWithExpiredToken(User& user, ApiClient& client) {
   std::vector<std::unique_ptr<net::CallStream>> streams(watches_per_stream == 1 ? 8 : 1);
   for (std::unique_ptr<net::CallStream>& stream : streams) {
     stream = user.transport.Open(user.node(start.member).addresses().client.ToString(),
-                                 "/etcdserverpb.Watch/Watch", {});
+                                 methods::kWatch.path, {});
     for (int i = 0; i < watches_per_stream; ++i) {
       stream->Write(request.SerializeAsString());
     }

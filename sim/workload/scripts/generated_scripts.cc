@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "server/node/rpc/method_table.h"
 #include "sim/workload/requests/calls.h"
 #include "sim/workload/requests/generator.h"
 #include "sim/workload/requests/values.h"
@@ -32,12 +33,12 @@ void CallLargeRange(User& user) {
   }
   const Instant began = user.process.Now();
   ApiClient client(user);
-  client.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", fill);
+  client.Call<pb::TxnResponse>(methods::kTxn.path, fill);
   const Duration write_time = user.process.Now() - began;
 
   std::vector<std::unique_ptr<net::CallStream>> puts;
   for (std::int64_t key = 0; key < 4; ++key) {
-    puts.push_back(user.Open(user.DrawMember(), "/etcdserverpb.KV/Put"));
+    puts.push_back(user.Open(user.DrawMember(), methods::kPut.path));
     puts.back()->Write(put_of(key).SerializeAsString());
     puts.back()->CloseWrites();
     user.process.Sleep(user.DrawTime(write_time / 3));
@@ -47,7 +48,7 @@ void CallLargeRange(User& user) {
   range.set_range_end("v");
   range.set_limit(user.OneIn(2) ? user.random.Between(kKeys / 2, kKeys) : 0);
   range.set_serializable(user.OneIn(2));
-  client.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", range);
+  client.Call<pb::RangeResponse>(methods::kRange.path, range);
 }
 
 // Takes the next step toward a cluster with authentication, users and roles. Returns false if it finds none.
@@ -59,16 +60,16 @@ bool SetUpUsers(User& user, ApiClient& client) {
     add_user.set_name(kv::kRoot);
   }
   if (!auth.users.contains(add_user.name())) {
-    client.Call<pb::AuthUserAddResponse>("/etcdserverpb.Auth/UserAdd", add_user);
+    client.Call<pb::AuthUserAddResponse>(methods::kUserAdd.path, add_user);
   } else if (!auth.users.at(kv::kRoot).roles.contains(kv::kRoot)) {
     pb::AuthUserGrantRoleRequest grant;
     grant.set_user(kv::kRoot);
     grant.set_role(kv::kRoot);
-    client.Call<pb::AuthUserGrantRoleResponse>("/etcdserverpb.Auth/UserGrantRole", grant);
+    client.Call<pb::AuthUserGrantRoleResponse>(methods::kUserGrantRole.path, grant);
   } else if (!auth.is_enabled) {
-    CallGenerated(user, client, "/etcdserverpb.Auth/AuthEnable");
+    CallGenerated(user, client, methods::kAuthEnable.path);
   } else if (!auth.roles.contains(add_role.name())) {
-    client.Call<pb::AuthRoleAddResponse>("/etcdserverpb.Auth/RoleAdd", add_role);
+    client.Call<pb::AuthRoleAddResponse>(methods::kRoleAdd.path, add_role);
   } else {
     return false;
   }
@@ -168,8 +169,8 @@ void RaiseAlarm(User& user) {
   request.set_alarm(user.OneIn(2) ? pb::NOSPACE : pb::CORRUPT);
   for (const auto action : {pb::AlarmRequest::ACTIVATE, pb::AlarmRequest::DEACTIVATE}) {
     request.set_action(action);
-    client.Call<pb::AlarmResponse>("/etcdserverpb.Maintenance/Alarm", request);
-    CallGenerated(user, client, "/etcdserverpb.KV/Put");
+    client.Call<pb::AlarmResponse>(methods::kAlarm.path, request);
+    CallGenerated(user, client, methods::kPut.path);
     CallAnyMethod(user, client);
   }
 }

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/workload/requests/calls.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -79,7 +80,7 @@ class Holder {
       return;
     }
     const CallStart start = user_.Begin(user_.DrawMember());
-    stream_ = client_.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
+    stream_ = client_.Open(start.member, methods::kLeaseKeepAlive.path);
     std::deque<SentRenewal> sent;
     const auto send = [&] {
       sent.push_back({start, user_.world.scheduler.now(), request_});
@@ -98,7 +99,7 @@ class Holder {
     if (stream_ == nullptr || user_.OneIn(4)) {
       member_ = user_.DrawMember();
       opened_ = user_.Begin(member_);
-      stream_ = client_.Open(member_, "/etcdserverpb.Lease/LeaseKeepAlive");
+      stream_ = client_.Open(member_, methods::kLeaseKeepAlive.path);
     }
     CallStart sent = opened_;
     sent.index = user_.world.judge.reference().last_index();
@@ -119,7 +120,7 @@ class Holder {
     pb::LeaseTimeToLiveRequest request;
     request.set_id(request_.id());
     const auto called =
-        client_.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request);
+        client_.Call<pb::LeaseTimeToLiveResponse>(methods::kLeaseTimeToLive.path, request);
     if (called.ok()) {
       alive_until_ = called.start.time + Seconds(called.response.ttl());
     } else if (called.status.code !=

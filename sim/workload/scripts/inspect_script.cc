@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/proto/inspect.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {
@@ -79,7 +80,7 @@ void CheckUsage(User& user) {
   request.set_separators(user.OneIn(2) ? "" : user.DrawKey());
   request.set_by_keys(user.OneIn(2));
   const auto called =
-      user.Call<v1::UsageResponse>(user.DrawMember(), "/lockstep.v1.Inspect/GetUsage", request);
+      user.Call<v1::UsageResponse>(user.DrawMember(), methods::kGetUsage.path, request);
   if (!HasInspected(user, called, request)) {
     return;
   }
@@ -117,10 +118,9 @@ void CheckActivity(User& user) {
   const NodeId member = user.DrawMember();
   pb::RangeRequest get;
   get.set_key(user.DrawKey());
-  const auto got = user.Call<pb::RangeResponse>(member, "/etcdserverpb.KV/Range", get);
+  const auto got = user.Call<pb::RangeResponse>(member, methods::kRange.path, get);
   const v1::ActivityRequest request;
-  const auto called =
-      user.Call<v1::ActivityResponse>(member, "/lockstep.v1.Inspect/GetActivity", request);
+  const auto called = user.Call<v1::ActivityResponse>(member, methods::kGetActivity.path, request);
   if (!HasInspected(user, called, request) || !got.ok() || !user.MustProgress(got.start)) {
     return;
   }

@@ -11,6 +11,7 @@
 #include "net/client/watcher.h"
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/workload/requests/calls.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -28,8 +29,7 @@ class LastingAttempt {
 
   void WaitForLock() {
     // The fields of LockRequest are the first two of CampaignRequest.
-    const char* const method =
-        user_.OneIn(2) ? "/v3lockpb.Lock/Lock" : "/v3electionpb.Election/Campaign";
+    const char* const method = user_.OneIn(2) ? methods::kLock.path : methods::kCampaign.path;
     v3lockpb::LockRequest request;
     request.set_name(name_);
     if (!PutHolder()) {
@@ -54,7 +54,7 @@ class LastingAttempt {
     if (user_.OneIn(2) && !PutHolder()) {
       return;
     }
-    const std::unique_ptr<net::CallStream> stream = Open("/v3electionpb.Election/Observe", request);
+    const std::unique_ptr<net::CallStream> stream = Open(methods::kObserve.path, request);
     v3electionpb::LeaderResponse response;
     while (!IsTime() && !stream->status().has_value()) {
       User::Read(*stream, In(1), &response);
@@ -73,7 +73,7 @@ class LastingAttempt {
     request.set_id(GrantLongLease());
     CallStart sent = user_.Begin(member_);
     const std::unique_ptr<net::CallStream> stream =
-        client_.Open(member_, "/etcdserverpb.Lease/LeaseKeepAlive");
+        client_.Open(member_, methods::kLeaseKeepAlive.path);
     for (;; user_.process.Sleep(user_.DrawTime(user_.election_timeout() * 2))) {
       const bool is_last = IsTime();
       if (is_last && !BeginCheck()) {
@@ -169,7 +169,7 @@ class LastingAttempt {
     if (lease_ != 0) {
       pb::LeaseRevokeRequest revoke;
       revoke.set_id(lease_);
-      client_.Call<pb::LeaseRevokeResponse>("/etcdserverpb.Lease/LeaseRevoke", revoke);
+      client_.Call<pb::LeaseRevokeResponse>(methods::kLeaseRevoke.path, revoke);
     }
     if (library_ != nullptr) {
       library_->Shutdown();
@@ -217,7 +217,7 @@ class LastingAttempt {
   bool PutHolder() {
     pb::PutRequest put;
     put.set_key(holder());
-    const auto called = client_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put);
+    const auto called = client_.Call<pb::PutResponse>(methods::kPut.path, put);
     written_ = called.response.header().revision();
     return called.ok();
   }
@@ -225,7 +225,7 @@ class LastingAttempt {
   bool DeleteHolder() {
     pb::DeleteRangeRequest removal;
     removal.set_key(holder());
-    return client_.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", removal).ok();
+    return client_.Call<pb::DeleteRangeResponse>(methods::kDeleteRange.path, removal).ok();
   }
 
   // Returns whether the attempt must work from now on.
@@ -279,7 +279,7 @@ void HoldKeepAliveStream(User& user) {
   for (;; user.process.Sleep(user.election_timeout() * 2)) {
     const CallStart start = user.Begin(user.DrawMember());
     const std::unique_ptr<net::CallStream> stream =
-        user.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
+        user.Open(start.member, methods::kLeaseKeepAlive.path);
     for (pb::LeaseKeepAliveResponse response; !stream->status().has_value();) {
       user.Require(!User::Read(*stream, user.Deadline(), &response), "etcd-api", start,
                    "a keep-alive response has no request", response);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client/caller.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"
 
@@ -66,7 +67,7 @@ class LibraryClient::Connections final : public net::StreamingTransport {
       RecordFault("no route for", method);
       return {NoRoute()};
     }
-    if (method == "/lockstep.v1.Kv/Execute" && without_execute.contains(address)) {
+    if (method == methods::kNativeExecute.path && without_execute.contains(address)) {
       return {{.code = absl::StatusCode::kUnimplemented}};
     }
     net::CallResult result = user_.transport.Call(address, method, request, parameters);

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client/watcher.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/pick.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/requests/generator.h"
@@ -237,7 +238,7 @@ class LibraryWrite {
       return;
     }
     ApiClient(user_).Check(called.start, called.status,
-                           {"/etcdserverpb.KV/Txn", request, called.response, {called.error}});
+                           {methods::kTxn.path, request, called.response, {called.error}});
   }
 
   User& user_;
@@ -525,7 +526,7 @@ void ReadPagesWithLibrary(User& user) {
     called.error = ApiErrorOf(read.not_done()->cause);
   }
   ApiClient(user).Check(called.start, called.status,
-                        {"/etcdserverpb.KV/Range", request, called.response, {called.error}});
+                        {methods::kRange.path, request, called.response, {called.error}});
 }
 
 void WatchWithLibrary(User& user) {

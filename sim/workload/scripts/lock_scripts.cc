@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/pick.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/workload/requests/values.h"
@@ -232,7 +233,7 @@ void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
   request.set_value(DrawValue(user));
   request.mutable_leader()->set_rev(leader.rev() - (user.OneIn(5) ? 1 : 0));
   request.mutable_leader()->set_lease(user.OneIn(4) ? 0 : leader.lease());
-  ApiClient(user).Call<v3electionpb::ProclaimResponse>("/v3electionpb.Election/Proclaim", request);
+  ApiClient(user).Call<v3electionpb::ProclaimResponse>(methods::kProclaim.path, request);
 }
 
 bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyValue& key,
@@ -249,7 +250,7 @@ std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
   request.set_id(id);
   request.set_ttl(ttl);
   return ApiClient(user)
-      .Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", request)
+      .Call<pb::LeaseGrantResponse>(methods::kLeaseGrant.path, request)
       .response.id();
 }
 
@@ -295,14 +296,14 @@ void TakeLock(User& user) {
   Waiter waiter(user, request.name());
   request.set_lease(waiter.DrawLease());
   v3lockpb::LockResponse response;
-  if (!waiter.Wait("/v3lockpb.Lock/Lock", request, ApiError::kSessionExpired, &response)) {
+  if (!waiter.Wait(methods::kLock.path, request, ApiError::kSessionExpired, &response)) {
     return;
   }
   waiter.CheckHolds(response.header(), response.key(), response);
   if (Hold(user)) {
     v3lockpb::UnlockRequest unlock;
     unlock.set_key(response.key());
-    ApiClient(user).Call<v3lockpb::UnlockResponse>("/v3lockpb.Lock/Unlock", unlock);
+    ApiClient(user).Call<v3lockpb::UnlockResponse>(methods::kUnlock.path, unlock);
   }
 }
 
@@ -313,7 +314,7 @@ void Campaign(User& user) {
   Waiter waiter(user, request.name());
   request.set_lease(waiter.DrawLease());
   v3electionpb::CampaignResponse response;
-  if (!waiter.Wait("/v3electionpb.Election/Campaign", request, ApiError::kNotElected, &response)) {
+  if (!waiter.Wait(methods::kCampaign.path, request, ApiError::kNotElected, &response)) {
     return;
   }
   const v3electionpb::LeaderKey& leader = response.leader();
@@ -330,15 +331,15 @@ void Campaign(User& user) {
     *resign.mutable_leader() = leader;
     const bool is_stale = user.OneIn(8);
     resign.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
-    ApiClient(user).Call<v3electionpb::ResignResponse>("/v3electionpb.Election/Resign", resign);
+    ApiClient(user).Call<v3electionpb::ResignResponse>(methods::kResign.path, resign);
   }
 }
 
 void ObserveElection(User& user) {
   v3electionpb::LeaderRequest request;
   request.set_name(QueueName(user, "election"));
-  ApiClient(user).Call<v3electionpb::LeaderResponse>("/v3electionpb.Election/Leader", request);
-  WaitingCall call(user, "/v3electionpb.Election/Observe", request);
+  ApiClient(user).Call<v3electionpb::LeaderResponse>(methods::kLeader.path, request);
+  WaitingCall call(user, methods::kObserve.path, request);
   const CallStart& start = call.start;
   const std::unique_ptr<net::CallStream>& stream = call.stream;
   const Instant end = user.process.Now() + user.DrawTime(user.election_timeout() * 12);

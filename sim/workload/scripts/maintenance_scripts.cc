@@ -5,6 +5,7 @@
 #include "net/proto/health.pb.h"
 #include "server/node/assembly/services.h"
 #include "server/node/etcd_files/checksums.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/disk/remains.h"
 #include "sim/drills/drills.h"
 #include "sim/workload/requests/values.h"
@@ -15,15 +16,15 @@ namespace lockstep::sim {
 void CheckReadiness(User& user) {
   using grpc::health::v1::HealthCheckResponse;
   grpc::health::v1::HealthCheckRequest request;
-  request.set_service(server::kKvServiceName);
+  request.set_service(std::string(server::kKvServiceName));
   const CallStart start = user.Begin(user.DrawMember());
   HealthCheckResponse health;
   if (user.OneIn(2)) {
-    health = user.Call<HealthCheckResponse>(start.member, "/grpc.health.v1.Health/Check", request)
-                 .response;
+    health =
+        user.Call<HealthCheckResponse>(start.member, methods::kHealthCheck.path, request).response;
   } else {
     const std::unique_ptr<net::CallStream> stream =
-        user.Open(start.member, "/grpc.health.v1.Health/Watch");
+        user.Open(start.member, methods::kHealthWatch.path);
     stream->Write(request.SerializeAsString());
     const Instant end = user.Deadline();
     while (health.status() != HealthCheckResponse::SERVING && User::Read(*stream, end, &health)) {
@@ -42,7 +43,7 @@ void CheckReadiness(User& user) {
   pb::RangeRequest read;
   read.set_key("u");
   read.set_serializable(true);
-  const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", read);
+  const auto called = user.Call<pb::RangeResponse>(start.member, methods::kRange.path, read);
   user.Require((called.error != ApiError::kStateUnconfirmed &&
                 (called.error != ApiError::kNoLeader || user.required_leader())) ||
                    user.node(start.member).restart_count() != start.restart_count,
@@ -57,12 +58,12 @@ void EraseSecret(User& user) {
     pb::PutRequest request;
     request.set_key("!secret");  // no other script reads it, so no session keeps it in a reply
     request.set_value(value);
-    return client.Call<pb::PutResponse>("/etcdserverpb.KV/Put", request);
+    return client.Call<pb::PutResponse>(methods::kPut.path, request);
   };
   const NodeId member = user.DrawMember();
   const auto defragment = [&] {
-    return client.Call<pb::DefragmentResponse>("/etcdserverpb.Maintenance/Defragment",
-                                               pb::DefragmentRequest(), member);
+    return client.Call<pb::DefragmentResponse>(methods::kDefragment.path, pb::DefragmentRequest(),
+                                               member);
   };
   // The first call stores a checkpoint with the secret.
   if (!put(secret).ok() || !defragment().ok()) {
@@ -74,7 +75,7 @@ void EraseSecret(User& user) {
   pb::CompactionRequest compact;
   compact.set_revision(overwritten.response.header().revision());
   if (!overwritten.ok() ||
-      !client.Call<pb::CompactionResponse>("/etcdserverpb.KV/Compact", compact).ok()) {
+      !client.Call<pb::CompactionResponse>(methods::kCompact.path, compact).ok()) {
     return;
   }
   const auto has_compacted = [&] {
@@ -106,8 +107,7 @@ void SaveSnapshot(User& user) {
   const bool replays = member.running() && member.replica().machine().applied_index() < highest;
   const Revision applied =
       judge.promises_are_void() ? Revision() : judge.reference().RevisionAt(highest);
-  const std::unique_ptr<net::CallStream> stream =
-      user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
+  const std::unique_ptr<net::CallStream> stream = user.Open(start.member, methods::kSnapshot.path);
   stream->Write(request.SerializeAsString());
   stream->CloseWrites();
   const std::int64_t messages_max =

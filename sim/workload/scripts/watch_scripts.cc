@@ -8,6 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/method_table.h"
 #include "sim/base/pick.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/trace/describe.h"
@@ -65,7 +66,7 @@ class WatchStream {
   WatchStream(User& user, NodeId member)
       : user_(user),
         start_(user.Begin(member)),
-        stream_(user.Open(start_.member, "/etcdserverpb.Watch/Watch")) {}
+        stream_(user.Open(start_.member, methods::kWatch.path)) {}
 
   void Run() {
     const Instant end = user_.process.Now() + user_.DrawTime(user_.election_timeout() * 12);
@@ -477,7 +478,7 @@ void CheckWithUnreadLists(User& user) {
   if (user.settings().tiny_thresholds != 2 &&
       user.node(start.member).config().limits.pending_requests_max >=
           Limits().pending_requests_max) {
-    const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", get);
+    const auto called = user.Call<pb::RangeResponse>(start.member, methods::kRange.path, get);
     if (!called.ok()) {
       user.CheckUnavailable(called, get);
     }
@@ -549,7 +550,7 @@ void ResumeWatches(User& user) {
   const Revision first = user.store().revision();
   for (std::int64_t left = Pick(user.random, {3, 10, 20}); left > 0; --left) {
     const pb::TxnRequest txn = ChangesOfGroups(user);
-    const auto called = user.Call<pb::TxnResponse>(member, "/etcdserverpb.KV/Txn", txn);
+    const auto called = user.Call<pb::TxnResponse>(member, methods::kTxn.path, txn);
     if (!called.ok()) {
       user.CheckUnavailable(called, txn);
       break;
@@ -633,18 +634,17 @@ void RunStalledClient(User& user) {
     if (watches == nullptr || user.OneIn(4)) {
       watches.reset();
       user.process.Sleep(user.election_timeout() / 10);
-      watches = open("/etcdserverpb.Watch/Watch", watch);
+      watches = open(methods::kWatch.path, watch);
     }
     if (user.has_faults() && (unread_write == nullptr || user.OneIn(16))) {
-      unread_write = open("/etcdserverpb.KV/Txn", write);
+      unread_write = open(methods::kTxn.path, write);
       unread_write->CloseWrites();
     }
     for (std::int64_t left = Pick(user.random, {1, 4, 16}); left > 0; --left) {
       list.set_serializable(user.OneIn(2));
-      calls.push_back(user.OneIn(40)
-                          ? open("/etcdserverpb.Maintenance/Snapshot", pb::SnapshotRequest())
-                      : user.OneIn(4) ? open("/etcdserverpb.KV/RangeStream", list)
-                                      : open("/etcdserverpb.KV/Range", list));
+      calls.push_back(user.OneIn(40)  ? open(methods::kSnapshot.path, pb::SnapshotRequest())
+                      : user.OneIn(4) ? open(methods::kRangeStream.path, list)
+                                      : open(methods::kRange.path, list));
       calls.back()->CloseWrites();
       user.world.probes.Count(Probe::kResponseNotRead);
     }

@@ -1,6 +1,7 @@
 """The gRPC library's client against the client port, which has its own implementation of gRPC."""
 
 import contextlib
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,7 +11,7 @@ import grpc  # type: ignore[import]
 import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool  # type: ignore[import]
 
-from harness import MIB, wait
+from harness import MIB, ROOT, wait
 from harness.rpc import ETCD, MODULES, V1, Client
 
 KV = 'lockstep.v1.Kv'
@@ -228,7 +229,11 @@ def test_reflection_describes_the_services(client, version):
     reflect = client.method('ServerReflectionInfo', api, 'stream_stream')
     listing, *files, unknown, extensions = reflect(iter(requests), 20)
     services = ('lockstep.v1.Cluster', KV, 'grpc.health.v1.Health', f'grpc.reflection.{version}.ServerReflection')
-    assert set(services) <= {service.name for service in listing.list_services_response.service}
+    declared = {f'{re.findall(r"^package (.*);", text, re.M)[0]}.{name}'
+                for text in map(Path.read_text, ROOT.glob('net/proto/**/*.proto'))
+                for name in re.findall(r'^service (\w+)', text, re.M)}
+    of_peers = {'lockstep.v1.Peer', 'lockstep.v1.Forming', 'lockstep.v1.Handover'}
+    assert {service.name for service in listing.list_services_response.service} == declared - of_peers
     for response, service in zip(files, services):
         pool = descriptor_pool.DescriptorPool()
         for file in reversed(response.file_descriptor_response.file_descriptor_proto):  # a file precedes its imports

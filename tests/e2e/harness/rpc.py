@@ -18,7 +18,7 @@ def generate_modules():
         try:
             return {name: importlib.import_module(f'net.proto.{name}_pb2')
                     for name in ('kv', 'cluster', 'peer', 'forming', 'health',
-                                 'reflection_v1', 'reflection_v1alpha', 'etcd.rpc')}
+                                 'reflection_v1', 'reflection_v1alpha', 'etcd.rpc', 'etcd.lock', 'etcd.election')}
         finally:
             sys.path.remove(directory)
 

@@ -230,8 +230,9 @@ def test_gateway_routes_check_permissions(checker):
         with contextlib.closing(checker.member.send(path, request, token and {'Authorization': token})) as connection:
             return connection.getresponse().readline().decode()
 
-    source = (SOURCES / 'server/shell/http/gateway.cc').read_text()
-    routes = dict(re.findall(r'\{"/([^"]+)", "/([^"]+/[^"]+)"\}', source))
+    source = (SOURCES / 'server/node/rpc/method_table.h').read_text()
+    routes = {route: method for method, paths in re.findall(r'Row \w+\(\s*"/([^"]+)"[^;{]*\{([^}]*)\}', source)
+              for route in re.findall(r'"/([^"]+)"', paths)}
     assert 'kv/range' in routes, 'the table of routes has moved'
     checker.check({path: CLIENT_PORT[method] for path, method in routes.items()}, send)
 

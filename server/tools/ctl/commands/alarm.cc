@@ -1,6 +1,7 @@
 // `lockstepctl alarm`. It queries every member, because each reports only its own automatic alarms.
 
 #include "net/client/caller.h"
+#include "server/node/rpc/method_table.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/commands/status.h"
 
@@ -12,7 +13,7 @@ std::optional<net::Error> DisarmAlarm(net::Caller& caller, const v1::RaisedAlarm
   request.set_action(pb::AlarmRequest::DEACTIVATE);
   request.set_memberid(alarm.node_id());
   request.set_alarm(alarm.type() == "NOSPACE" ? pb::NOSPACE : pb::CORRUPT);
-  constexpr net::Method kAlarm = {"/etcdserverpb.Maintenance/Alarm", net::Idempotency::kIdempotent};
+  constexpr net::Method kAlarm = {methods::kAlarm.path, net::Idempotency::kIdempotent};
   net::Caller::Call call(caller, {}, net::Caller::Route::kAnyMember);
   return caller.Invoke<pb::AlarmResponse>(call, kAlarm, request).error();
 }

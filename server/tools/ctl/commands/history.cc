@@ -6,6 +6,7 @@
 
 #include "net/client/caller.h"
 #include "net/status.h"
+#include "server/node/rpc/method_table.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/commands/watch.h"
 #include "server/tools/ctl/flags.h"
@@ -15,13 +16,13 @@
 namespace lockstep::server::ctl {
 namespace {
 
-constexpr net::Method kWatchMethod = {"/etcdserverpb.Watch/Watch", net::Idempotency::kReadOnly};
+constexpr net::Method kWatchMethod = {methods::kWatch.path, net::Idempotency::kReadOnly};
 
 // Old releases of etcd report progress ahead of the events, which would truncate the history.
 bool ReportsProgressEarly(net::Caller& caller) {
   net::Caller::Call call(caller, {}, net::Caller::Route::kAnyMember);
   const auto status = caller.Invoke<pb::StatusResponse>(
-      call, {"/etcdserverpb.Maintenance/Status", net::Idempotency::kReadOnly}, pb::StatusRequest());
+      call, {methods::kStatus.path, net::Idempotency::kReadOnly}, pb::StatusRequest());
   std::array<int, 2> version{};
   return status.done() &&
          std::sscanf(status.value().version().c_str(), "3.%4d.%4d", &version[0], &version[1]) ==

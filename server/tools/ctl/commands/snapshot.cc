@@ -28,6 +28,7 @@
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
+#include "server/node/rpc/method_table.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/private_files.h"
 #include "server/shell/os/system_host.h"
@@ -80,8 +81,7 @@ std::optional<net::Error> CheckUpToDate(net::Client& client, const std::string& 
   if (const std::optional<net::Error> error = client.Range(read).error(); error || status.done()) {
     return error;
   }
-  constexpr net::Method kListAlarms = {"/etcdserverpb.Maintenance/Alarm",
-                                       net::Idempotency::kReadOnly};
+  constexpr net::Method kListAlarms = {methods::kAlarm.path, net::Idempotency::kReadOnly};
   pb::AlarmRequest request;
   request.set_alarm(pb::CORRUPT);
   net::Caller caller(client.options(), &client.environment(),

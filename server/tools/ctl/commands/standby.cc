@@ -18,6 +18,7 @@
 #include "net/client/caller.h"
 #include "net/proto/standby.pb.h"
 #include "server/node/base/tls_inspector.h"
+#include "server/node/rpc/method_table.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/doctor/finding.h"
 #include "server/tools/ctl/flags.h"
@@ -51,7 +52,7 @@ class StandbyClient {
     const std::optional<net::Error> error = caller_.Retry(
         call, described, [&](const std::string& address, net::CallParameters parameters) {
           std::optional<net::Error> failed =
-              caller_.Send(address, "/lockstep.v1.Standby/Status", v1::StandbyStatusRequest(),
+              caller_.Send(address, methods::kStandbyStatus.path, v1::StandbyStatusRequest(),
                            &status, parameters);
           if (failed) {
             failed->certain = true;
