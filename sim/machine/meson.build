@@ -8,6 +8,7 @@ sim_src += files(
   'node_services.cc',
   'node_start.cc',
   'peer_links.cc',
+  'port_sockets.cc',
   'rpc_network.cc',
   'rpc_port.cc',
   'server_settings.cc',

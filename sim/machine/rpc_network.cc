@@ -27,6 +27,20 @@ const RpcPort* RpcNetwork::PortAt(const std::string& address) const {
   return found == ports_.end() ? nullptr : found->second;
 }
 
+void RpcNetwork::Notify(const std::string& address, const std::shared_ptr<ClientSocket>& socket) {
+  const auto found = ports_.find(WithIpAddress(address));
+  if (found == ports_.end()) {
+    socket->is_closed = true;
+    return;
+  }
+  RpcPort* const port = found->second;
+  port->process_.Post({}, [port, is_open = port->is_open_, socket] {
+    if (*is_open) {
+      port->Notify(socket);
+    }
+  });
+}
+
 std::optional<SimTime> RpcNetwork::Arrival(const Connection& connection, bool to_server) {
   if (connection->is_broken) {
     return std::nullopt;

@@ -3,7 +3,8 @@
 //
 // Each call is delivered independently, on its own RpcConnection, even if the server is told that calls share a
 // connection (Caller::connection). Its frames arrive in order. A lost frame is retransmitted; after three losses the
-// connection is broken, which each end notices at a time of its own.
+// connection is broken, which each end notices at a time of its own. Calls on a ClientSocket then share the port's end of
+// that socket, which reads them only as the port's rules allow.
 
 #ifndef LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_
 #define LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_
@@ -24,6 +25,7 @@
 #include "net/transport.h"
 #include "sim/base/process.h"
 #include "sim/base/scheduler.h"
+#include "sim/machine/client_socket.h"
 #include "sim/machine/network.h"
 #include "sim/trace/trace.h"
 
@@ -49,6 +51,7 @@ struct Caller {
   std::function<void(CallStage)> on_stage = nullptr;  // for the trace
   // With `is_stalled`: the messages of its streams stay in the port's memory, as they do in lockstepd.
   bool keeps_messages_at_port = false;
+  SocketCall on_socket = {};  // each call has one request message
 };
 
 struct RpcConnection;
@@ -77,6 +80,8 @@ class RpcNetwork {
   std::uint64_t frames() const { return frames_; }
   // Returns null if no port listens at `address`.
   const RpcPort* PortAt(const std::string& address) const;
+  // Connects `socket`, or tells the port that its client has changed it. REQUIRES: the port has a memory limit.
+  void Notify(const std::string& address, const std::shared_ptr<ClientSocket>& socket);
 
  private:
   friend class RpcPort;

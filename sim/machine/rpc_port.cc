@@ -34,8 +34,11 @@ bool MayWrite(std::string_view method) {
 
 class RpcPort::ServerCall final : public rpc::Client {
  public:
-  ServerCall(RpcPort& port, RpcNetwork::Connection connection, Headers headers)
-      : port_(port),
+  ServerCall(RpcPort& port, RpcNetwork::Connection connection, Headers headers,
+             std::shared_ptr<PortConnection> its_link)
+      : link(std::move(its_link)),
+        account{.id = static_cast<std::int32_t>(connection->id)},
+        port_(port),
         connection_(std::move(connection)),
         headers_(std::move(headers)),
         peer_(caller().client.has_value()
@@ -45,6 +48,9 @@ class RpcPort::ServerCall final : public rpc::Client {
   ~ServerCall() override {
     finished_ = true;
     exchange.reset();
+    DropRequest();
+    link->policy.Close(account);
+    link->calls.erase(account.id);
   }
   ServerCall(const ServerCall&) = delete;
   ServerCall& operator=(const ServerCall&) = delete;
@@ -110,6 +116,7 @@ class RpcPort::ServerCall final : public rpc::Client {
     if (std::exchange(finished_, true)) {
       return;
     }
+    DropRequest();
     if (status.text == "etcdserver: no leader" && method->first == methods::kWatch.path) {
       port_.last_leaderless_watch_ = port_.process_.Now();
     }
@@ -161,6 +168,11 @@ class RpcPort::ServerCall final : public rpc::Client {
   bool finished() const { return finished_; }
   const Caller& caller() const { return connection_->caller; }
 
+  const std::shared_ptr<PortConnection> link;
+  rpc::CallAccount account;
+  MemoryHold request_memory;  // on a socket
+  std::string request;        // while it waits to be served
+  Instant last_received;
   const rpc::Methods::value_type* method = nullptr;
   SimTime opened;
   Instant deadline = Instant::Never();
@@ -170,10 +182,15 @@ class RpcPort::ServerCall final : public rpc::Client {
   Instant last_read;
   Instant behind_since;
   std::optional<std::vector<std::string>> held;  // messages that wait for the credential check
-  rpc::Status denial;                            // the error of that check
   bool has_message = false;
 
  private:
+  void DropRequest() {
+    link->input.erase(account.id);
+    link->policy.DropRequest(account);
+    request_memory.Resize(0);
+  }
+
   void CountUnread(std::size_t bytes) {
     if (!is_full()) {
       last_read = behind_since = port_.process_.Now();
@@ -208,6 +225,9 @@ void RpcPort::Close() {
     return;
   }
   network_.ports_.erase(options_.address);
+  if (sockets_ != nullptr) {
+    sockets_->CloseAll();
+  }
   for (const auto& [id, call] : calls_) {
     call->Reset({.code = absl::StatusCode::kUnavailable, .text = "connection reset"});
   }
@@ -227,14 +247,32 @@ void RpcPort::Open(const RpcNetwork::Connection& connection, const std::string& 
                    const Headers& headers, std::optional<Duration> timeout) {
   accepted_.erase(connection->id);
   ++calls_begun_;
+  const std::shared_ptr<ClientSocket>& socket = connection->caller.on_socket.socket;
+  const std::shared_ptr<PortConnection> link =
+      socket == nullptr     ? std::make_shared<PortConnection>(&limits_, &usage_)
+      : sockets_ == nullptr ? nullptr
+                            : sockets_->Find(static_cast<std::int32_t>(socket->id));
+  if (link == nullptr || !link->policy.TryOpen()) {
+    network_.EndAtClient(connection,
+                         {.code = absl::StatusCode::kUnavailable,
+                          .text = link == nullptr ? "connection reset" : kStreamRefused});
+    return;
+  }
   ServerCall& call =
-      *(calls_[connection->id] = std::make_unique<ServerCall>(*this, connection, headers));
+      *(calls_[connection->id] = std::make_unique<ServerCall>(*this, connection, headers, link));
+  if (socket != nullptr) {
+    link->calls.insert(call.account.id);
+    link->has_made_call = true;
+    call.request_memory = MemoryHold(sockets_->request_meter());
+    call.last_received = process_.Now();
+  }
   const auto found = options_.methods.find(method);
   if (found == options_.methods.end()) {
     call.Finish({.code = absl::StatusCode::kUnimplemented, .text = "unknown method " + method});
     return;
   }
   call.method = &*found;
+  call.account.is_stream = found->second.open != nullptr;
   call.opened = network_.scheduler_.now();
   call.deadline = timeout.has_value() ? process_.Now() + *timeout : Instant::Never();
   if (NeedsCredentialCheck(call)) {
@@ -262,7 +300,7 @@ void RpcPort::EndCheck(const rpc::Call& check) {
   if (call == nullptr) {
     return;
   }
-  call->denial = check.status;
+  call->account.denial = check.status;
   if (Admit(*call, 0)) {
     call->exchange = call->method->second.open(call);
   }
@@ -273,12 +311,18 @@ void RpcPort::EndCheck(const rpc::Call& check) {
 }
 
 bool RpcPort::Admit(ServerCall& call, std::size_t bytes) {
-  if (call.denial.ok()) {
+  if (call.account.denial.ok() && !call.link->is_anonymous) {
     return true;
   }
-  const rpc::Status status = options_.denied_requests.Admit(
-      {.bytes = bytes, .is_watch = true, .is_first = !call.has_message}, call.denial,
-      process_.Now());
+  // A call without a socket may stand for one on a connection that has presented credentials before.
+  bytes = call.link->socket == 0 ? std::min(bytes, rpc::kAnonymousMessageBytesMax) : bytes;
+  const rpc::Status status = call.link->policy.AdmitAnonymous(
+      call.account,
+      {.bytes = bytes,
+       .is_watch = call.account.is_stream && call.method->second.access == rpc::Access::kKnownToken,
+       .opens_stream = call.exchange == nullptr,
+       .is_first = !call.has_message},
+      options_.denied_requests, process_.Now());
   if (!status.ok()) {
     call.Finish(status);
   }
@@ -299,42 +343,65 @@ void RpcPort::ScheduleTick() {
 void RpcPort::Tick() {
   NoteCrowding();
   for (const auto& [id, call] : calls_) {
-    if (call->finished() || !call->is_full()) {
+    if (call->finished() || !call->is_full() || call->link->socket != 0) {
       continue;
     }
-    const bool is_stream = call->method->second.open != nullptr;
-    const std::optional<absl::StatusCode> code = rpc::CheckUnreadCall(
-        options_.timeouts,
-        {.idle = process_.Now() - call->last_read,
-         .is_stream = is_stream,
-         .is_over_budget = call->unsent != nullptr && call->unsent->is_over_budget(),
-         .blocks_others = (call->exchange != nullptr && call->exchange->blocks_others()) ||
-                          (call->unsent != nullptr && call->unsent->blocks_others()),
-         .is_repeatable = call->unsent == nullptr || call->unsent->is_repeatable(),
-         .is_overdrawn = options_.memory != nullptr && options_.memory->IsOverdrawn(),
-         .behind = process_.Now() - call->behind_since});
-    if (!code) {
+    limits_.is_memory_overdrawn = options_.memory != nullptr && options_.memory->IsOverdrawn();
+    if (!EndIfUnread(*call, /*are_buffers_full=*/false)) {
       ScheduleTick();
-      continue;
     }
-    // Lists and data may need the memory of the saturated phase's paused watchers.
-    // A RangeStream competes with lists instead.
-    if (is_stream && !call->method->first.ends_with("/RangeStream") &&
-        last_crowded_ < call->last_read && !call->caller().keeps_messages_at_port) {
-      throw Violation(
-          "watch-resumption",
-          absl::StrCat("node ", machine().value, " reset an unread call of ", call->method->first,
-                       ", but had too few streams for any to be waiting for memory"));
-    }
-    // Only a stalled client leaves a response unread, and its transactions write.
-    if (MayWrite(call->method->first) && call->unsent->status.ok() && LibrariesRepeatAfter(*code)) {
-      throw Violation("exactly-once",
-                      absl::StrCat("node ", machine().value, " ended a successful write with ",
-                                   absl::StatusCodeToString(*code),
-                                   ", after which a client library sends it again"));
-    }
-    call->Reset({.code = *code, .text = kStreamReset});
   }
+}
+
+void RpcPort::CheckTimeouts(std::int32_t id, bool are_buffers_full) {
+  ServerCall* const call = Find(static_cast<std::uint64_t>(id));
+  if (call == nullptr) {
+    return;
+  }
+  if (call->is_full()) {
+    EndIfUnread(*call, are_buffers_full);
+  } else if (!call->has_message) {
+    const rpc::Status end = call->link->policy.CheckIncomplete(
+        call->account, process_.Now() - call->last_received, are_buffers_full);
+    if (!end.ok()) {
+      call->Finish(end);
+    }
+  }
+}
+
+bool RpcPort::EndIfUnread(ServerCall& call, bool are_buffers_full) {
+  const bool is_stream = call.account.is_stream;
+  const std::optional<absl::StatusCode> code = call.link->policy.CheckUnread(
+      call.account,
+      {.idle = process_.Now() - call.last_read,
+       .behind = process_.Now() - call.behind_since,
+       .is_stream = is_stream,
+       .is_finished = call.unsent != nullptr,
+       .blocks_others = (call.exchange != nullptr && call.exchange->blocks_others()) ||
+                        (call.unsent != nullptr && call.unsent->blocks_others()),
+       .response = call.unsent.get()},
+      are_buffers_full);
+  if (!code) {
+    return false;
+  }
+  // Lists and data may need the memory of the saturated phase's paused watchers.
+  // A RangeStream competes with lists instead.
+  if (is_stream && !call.method->first.ends_with("/RangeStream") &&
+      last_crowded_ < call.last_read && !call.caller().keeps_messages_at_port) {
+    throw Violation(
+        "watch-resumption",
+        absl::StrCat("node ", machine().value, " reset an unread call of ", call.method->first,
+                     ", but had too few streams for any to be waiting for memory"));
+  }
+  // Only a stalled client leaves a response unread, and its transactions write.
+  if (MayWrite(call.method->first) && call.unsent->status.ok() && LibrariesRepeatAfter(*code)) {
+    throw Violation("exactly-once",
+                    absl::StrCat("node ", machine().value, " ended a successful write with ",
+                                 absl::StatusCodeToString(*code),
+                                 ", after which a client library sends it again"));
+  }
+  call.Reset({.code = *code, .text = kStreamReset});
+  return true;
 }
 
 // A single unread stream must delay no other, so it takes three streams for one to wait.
@@ -349,8 +416,28 @@ void RpcPort::Cancel(std::uint64_t id) {
   if (is_tick_scheduled_) {
     NoteCrowding();
   }
-  if (calls_.erase(id) != 0) {
-    last_call_ended_ = process_.Now();
+  const auto found = calls_.find(id);
+  if (found == calls_.end()) {
+    return;
+  }
+  const std::shared_ptr<PortConnection> link = found->second->link;
+  calls_.erase(found);
+  last_call_ended_ = process_.Now();
+  ServeWaiting(*link);
+}
+
+void RpcPort::Notify(const std::shared_ptr<ClientSocket>& socket) {
+  if (sockets_ == nullptr) {
+    CORE_ASSERT(options_.memory != nullptr && options_.memory->has_limit());
+    PortSockets::Calls& calls = *this;
+    sockets_ = std::make_unique<PortSockets>(process_, *options_.memory, calls);
+  }
+  sockets_->Notify(socket);
+}
+
+void RpcPort::Disconnect(std::int32_t id) {
+  if (ServerCall* const call = Find(static_cast<std::uint64_t>(id))) {
+    call->Reset({.code = absl::StatusCode::kUnavailable, .text = "connection reset"});
   }
 }
 
@@ -363,32 +450,121 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     call->held->push_back(std::move(message));
     return;
   }
-  if (!Admit(*call, message.size())) {
+  if (call->link->socket != 0) {
+    const SocketCall& shape = call->caller().on_socket;
+    const std::size_t bytes = std::max(shape.request_bytes, message.size());
+    call->link->input[call->account.id] = {.message = std::move(message),
+                                           .bytes = bytes,
+                                           .withheld_bytes = shape.withheld_bytes,
+                                           .account = &call->account};
+    sockets_->Wake(call->link->socket);
+  } else if (ReceiveFrame(call->account.id, message.size(), message.size(), /*is_first=*/true)) {
+    ReceiveMessage(call->account.id, std::move(message));
+  }
+}
+
+bool RpcPort::ReceiveFrame(std::int32_t id, std::size_t message_bytes, std::size_t bytes,
+                           bool is_first) {
+  ServerCall& call = *calls_.at(static_cast<std::uint64_t>(id));
+  rpc::CallPolicy& policy = call.link->policy;
+  if (is_first) {
+    if (!Admit(call, message_bytes)) {
+      return false;
+    }
+    policy.BeginMessage(call.account, message_bytes);
+  }
+  if (!policy.TryReceive(call.account, bytes)) {
+    call.Finish(policy.Refusal(call.account));
+    return false;
+  }
+  if (call.link->socket != 0) {
+    call.request_memory.Resize(call.request_memory.bytes() + bytes);
+    call.last_received = process_.Now();
+  }
+  return true;
+}
+
+void RpcPort::ReceiveMessage(std::int32_t id, std::string message) {
+  ServerCall& call = *calls_.at(static_cast<std::uint64_t>(id));
+  rpc::CallPolicy& policy = call.link->policy;
+  policy.EndMessage(call.account);
+  call.has_message = true;
+  if (network_.observer_ != nullptr) {
+    network_.observer_(call.method->first, message);
+  }
+  if (call.exchange != nullptr) {
+    policy.Release(call.account, call.account.message_bytes);
+    call.request_memory.Resize(0);
+    call.exchange->OnMessage(std::move(message));
+    options_.after_turn();
     return;
   }
-  call->has_message = true;
-  if (network_.observer_ != nullptr) {
-    network_.observer_(call->method->first, message);
+  call.request = std::move(message);
+  if (policy.ServesNow(call.account)) {
+    Serve(call);
   }
-  if (call->exchange != nullptr) {
-    call->exchange->OnMessage(std::move(message));
-  } else {
-    const rpc::Method& method = call->method->second;
-    std::unique_ptr<rpc::Call> unary = method.make();
-    unary->request = std::move(message);
-    unary->peer = std::make_shared<const std::string>(call->peer());
-    unary->metadata = call->Metadata();
-    unary->began = process_.Now();
-    unary->deadline = call->deadline;
-    call->attachment = unary->cancellation.Attach();
-    unary->has_flow_control = true;
-    unary->origin = {.to = this, .connection = id};
-    if (call->method->first == methods::kRange.path) {
-      reads_.insert(id);
-    }
-    method.serve(std::move(unary));
+}
+
+void RpcPort::Serve(ServerCall& call) {
+  const std::size_t bytes = call.account.message_bytes;
+  call.link->policy.BeginServing(call.account, bytes);
+  const Duration delay = call.caller().on_socket.service_time;
+  if (delay == Duration()) {
+    Dispatch(call);
+    return;
   }
+  process_.Post(delay,
+                [this, is_open = is_open_, id = call.id(), socket = call.link->socket, bytes] {
+                  if (!*is_open) {
+                    return;
+                  }
+                  ServerCall* const open = Find(id);
+                  open != nullptr ? Dispatch(*open) : EndServing(id, socket, bytes);
+                });
+}
+
+void RpcPort::Dispatch(ServerCall& call) {
+  const rpc::Method& method = call.method->second;
+  std::unique_ptr<rpc::Call> unary = method.make();
+  unary->request = std::move(call.request);
+  unary->request_bytes = call.account.message_bytes;
+  unary->peer = std::make_shared<const std::string>(call.peer());
+  unary->metadata = call.Metadata();
+  unary->began = process_.Now();
+  unary->deadline = call.deadline;
+  call.attachment = unary->cancellation.Attach();
+  unary->has_flow_control = true;
+  unary->origin = {.to = this, .connection = call.id(), .stream = call.link->socket};
+  if (call.method->first == methods::kRange.path) {
+    reads_.insert(call.id());
+  }
+  method.serve(std::move(unary));
   options_.after_turn();
+}
+
+// A connection that has closed has already released its requests.
+void RpcPort::EndServing(std::uint64_t id, std::int32_t socket, std::size_t request_bytes) {
+  std::shared_ptr<PortConnection> link = socket == 0 ? nullptr : sockets_->Find(socket);
+  if (const auto found = calls_.find(id); found != calls_.end()) {
+    found->second->request_memory.Resize(0);
+    link = found->second->link;
+  }
+  if (link != nullptr) {
+    link->policy.EndServing(request_bytes);
+    ServeWaiting(*link);
+  }
+}
+
+void RpcPort::ServeWaiting(PortConnection& connection) {
+  const auto find = [this](std::int32_t id) { return Find(static_cast<std::uint64_t>(id)); };
+  while (const std::optional<std::int32_t> id = connection.policy.TakeWaiting(find)) {
+    if (ServerCall* const call = find(*id)) {
+      Serve(*call);
+    }
+  }
+  if (connection.socket != 0) {
+    sockets_->Wake(connection.socket);
+  }
 }
 
 void RpcPort::HalfClose(std::uint64_t id) {
@@ -444,6 +620,7 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
     return;
   }
   call.Complete();
+  EndServing(call.origin.connection, call.origin.stream, call.request_bytes);
   const bool is_read = reads_.erase(call.origin.connection) != 0;
   ServerCall* const open = Find(call.origin.connection);
   if (open == nullptr) {
@@ -461,6 +638,9 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
       last_timeout_ = network_.scheduler_.now();
     }
     open->unsent = returned;
+    open->link->policy.SetUnsent(open->account,
+                                 call.message.size() + open->caller().on_socket.response_bytes,
+                                 /*is_finished=*/true);
     open->last_read = open->behind_since = process_.Now();
     ScheduleTick();
     return;

@@ -1,4 +1,6 @@
-// The server's end of simulated gRPC calls (rpc_network.h). It replaces server/shell/rpc/port.h.
+// The server's end of simulated gRPC calls (rpc_network.h). It replaces server/shell/rpc/port.h, and runs the same
+// rules (server/node/port/). A call without a socket (port_sockets.h) is a connection of its own, to which only the
+// timeouts of unread responses and the limits of denied requests apply.
 
 #ifndef LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
 #define LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
@@ -20,15 +22,18 @@
 #include "server/node/port/call_policy.h"
 #include "server/node/rpc/call.h"
 #include "sim/base/process.h"
+#include "sim/machine/port_sockets.h"
 #include "sim/machine/rpc_network.h"
 
 namespace lockstep::sim {
 
 // The error text of a call whose client did not read in time.
 inline constexpr char kStreamReset[] = "stream reset";
+// Of one that was beyond the port's limit of open calls.
+inline constexpr char kStreamRefused[] = "stream refused";
 
 // Listens from construction until Close() or destruction.
-class RpcPort final : public server::rpc::CallReturn {
+class RpcPort final : public server::rpc::CallReturn, private PortSockets::Calls {
  public:
   struct Options {
     NodeId machine;
@@ -44,7 +49,7 @@ class RpcPort final : public server::rpc::CallReturn {
     std::function<void(std::string_view, std::unique_ptr<server::rpc::Call>)> check_credentials =
         nullptr;
     server::rpc::DeniedRequestAllowance denied_requests = {};
-    const MemoryLedger* memory = nullptr;  // null: no limit
+    MemoryLedger* memory = nullptr;  // null: no limit
   };
 
   // REQUIRES: the address is free; `network` and `process` outlive the port; every unary call is returned before the
@@ -58,6 +63,8 @@ class RpcPort final : public server::rpc::CallReturn {
   const server::rpc::Methods& methods() const { return options_.methods; }
   std::uint64_t calls_begun() const { return calls_begun_; }
   std::size_t open_calls() const { return calls_.size(); }
+  // Whether a socket is open, or the rules still count anything for one.
+  bool has_socket_state() const { return sockets_ != nullptr && !sockets_->IsEmpty(); }
   // By the member's clock.
   Instant last_call_ended() const { return last_call_ended_; }
   // Returns the method of an open call that may wait for entries without a deadline, such as a watch; empty if there is
@@ -92,6 +99,19 @@ class RpcPort final : public server::rpc::CallReturn {
   void HalfClose(std::uint64_t id);
   void Acknowledge(std::uint64_t id, std::size_t bytes);
   void Cancel(std::uint64_t id);
+  void Notify(const std::shared_ptr<ClientSocket>& socket);
+
+  bool ReceiveFrame(std::int32_t id, std::size_t message_bytes, std::size_t bytes,
+                    bool is_first) override;
+  void ReceiveMessage(std::int32_t id, std::string message) override;
+  void CheckTimeouts(std::int32_t id, bool are_buffers_full) override;
+  void Disconnect(std::int32_t id) override;
+
+  void Serve(ServerCall& call);
+  // Passes the request of a unary call to its method.
+  void Dispatch(ServerCall& call);
+  void EndServing(std::uint64_t id, std::int32_t socket, std::size_t request_bytes);
+  void ServeWaiting(PortConnection& connection);
 
   void NoteCrowding();
   // Null if the call has ended.
@@ -99,16 +119,23 @@ class RpcPort final : public server::rpc::CallReturn {
   bool NeedsCredentialCheck(const ServerCall& call) const;
   void CheckCredentials(ServerCall& call);
   void EndCheck(const server::rpc::Call& check);
-  // Ends the call and returns false if its credentials have failed the check, and the allowance is used up.
+  // Ends the call and returns false if its client lacks the credentials for a message of this size.
   bool Admit(ServerCall& call, std::size_t bytes);
   // Applies the read timeouts from now on, for as long as any call has a full window.
   void ScheduleTick();
   void Tick();
+  // Returns false if the call may stay.
+  bool EndIfUnread(ServerCall& call, bool are_buffers_full);
   void Respond(const std::shared_ptr<server::rpc::Call>& returned);
 
   RpcNetwork& network_;
   Process& process_;
   Options options_;
+  // Of the calls without a socket.
+  server::rpc::PortLimits limits_{.buffer_budget_bytes = SIZE_MAX,
+                                  .read_timeouts = options_.timeouts};
+  server::rpc::PortUsage usage_;
+  std::unique_ptr<PortSockets> sockets_;                        // null until the first one connects
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
   std::uint64_t calls_begun_ = 0;

@@ -169,6 +169,7 @@ struct Settings {
   std::int64_t absence_us = 0;
   std::int64_t repeats_faults = 0;  // 0 or 1
   std::int64_t contests = 0;        // 1: with greedy clients; 2: with paused clients
+  std::int64_t crowds_port = 0;     // 0 or 1
 
   std::int64_t buggify = 0;  // a bit for each BuggifyPoint
 

@@ -278,6 +278,10 @@ const std::vector<SettingField>& SettingFields() {
        "After the rounds, clients compete in each kind of request. 1: with greedy clients; 2: with "
        "paused clients. Needs memory_bytes.",
        &Settings::contests, 0, 2},
+      {"crowds_port",
+       "1: at the end of the saturated phase, crowds of clients upload, pause, stay anonymous and "
+       "open many connections at one member. Needs memory_bytes.",
+       &Settings::crowds_port, 0, 1},
       {"attempt_timeout_us", "The client's timeout for one attempt.", &Settings::attempt_timeout_us,
        1, kHour},
       {"patience_us", "The client's timeout for an operation with all its retries.",

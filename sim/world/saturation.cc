@@ -14,6 +14,7 @@
 #include "sim/base/heap_report.h"
 #include "sim/check/checker.h"
 #include "sim/load/administration.h"
+#include "sim/load/crowds.h"
 #include "sim/load/exhaustion.h"
 #include "sim/world/liveness.h"
 #include "sim/world/world.h"
@@ -27,6 +28,9 @@ constexpr std::size_t kWarmUpRounds = 2;
 constexpr std::size_t kRecentRounds = 2;
 constexpr std::size_t kComparedRoundsMin = 3;
 constexpr std::size_t kCheckedRoundsMin = kWarmUpRounds + kComparedRoundsMin + kRecentRounds;
+
+// Load has the lowest streams.
+constexpr std::uint64_t kCrowdStream = 100;
 
 std::vector<std::string> ClientAddresses(const World& world, const std::vector<NodeId>& members) {
   std::vector<std::string> addresses;
@@ -66,7 +70,8 @@ Saturation::Saturation(World& world, Scheduler& scheduler, const Random& random)
       settings_(world.plan().settings),
       election_timeout_(Microseconds(settings_.election_timeout_us)),
       members_(world.HealthyNodes(/*only_members=*/true)),
-      load_(settings_, scheduler, world.calls(), ClientAddresses(world, members_), random) {}
+      load_(settings_, scheduler, world.calls(), ClientAddresses(world, members_), random),
+      crowd_random_(random.Child(kCrowdStream)) {}
 
 void Saturation::Run() {
   std::map<NodeId, Usage> before;
@@ -113,7 +118,18 @@ void Saturation::Run() {
     terms_ = world_.judge().terms_led();  // a leader whose disk fills first transfers leadership
   }
   CheckRelease(before);
+  if (settings_.crowds_port != 0) {
+    CheckClientPort();
+  }
   CheckLeaderIsStable();
+}
+
+void Saturation::CheckClientPort() {
+  const NodeId member = members_[crowd_random_.Child(0).Below(members_.size())];
+  RunScript(member, [this](LoadClient& client) {
+    CrowdPort(world_.calls(), client.process(), client.address(),
+              static_cast<std::uint64_t>(settings_.memory_bytes), crowd_random_.Child(1));
+  });
 }
 
 void Saturation::CheckLeaderIsStable() const {

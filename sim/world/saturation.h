@@ -60,6 +60,8 @@ class Saturation final : private NodeListener {
   void CheckBurst();
   // Deletes all data, after which each node must give back what it has taken.
   void CheckRelease(const std::map<NodeId, Usage>& before);
+  // See Settings::crowds_port.
+  void CheckClientPort();
   // The time of one put on the slowest of link, disk and CPU.
   Duration TimePerPut() const;
 
@@ -68,6 +70,7 @@ class Saturation final : private NodeListener {
   const Duration election_timeout_;
   const std::vector<NodeId> members_;
   Load load_;
+  const Random crowd_random_;
   std::size_t terms_ = 0;       // with a leader, until the last fault
   std::set<NodeId> restarted_;  // by a repeated fault
   std::set<Index> snapshots_;   // that were sent

@@ -8,11 +8,8 @@
 namespace lockstep::server::rpc {
 namespace {
 
-// Longer than the 20 s that gRPC's clients allow for a connection attempt.
-constexpr Duration kPrefaceTimeout = Seconds(30);
-// Timeouts for a client that does not read.
+// For a client that does not read.
 constexpr Duration kWriteStallTimeout = Seconds(60);
-constexpr Duration kTimeoutWithoutPings = Seconds(2 * 3600);
 // The time that an HTTP/1.1 client has to close after its last response.
 constexpr Duration kHttp1CloseTimeout = Seconds(10);
 // The time that a client has to close after the port has half-closed.
@@ -25,7 +22,7 @@ ConnectionTimer::Verdict CloseAfter(Instant deadline, Instant now) {
 // A longer keepalive interval also extends the time for which a client may not read.
 Duration StallTimeout(const PortLimits& limits) {
   return std::max(kWriteStallTimeout, limits.keepalive_interval == Duration()
-                                          ? kTimeoutWithoutPings
+                                          ? limits.pause_timeout
                                           : limits.keepalive_interval);
 }
 
@@ -37,7 +34,7 @@ ConnectionTimer::Verdict ConnectionTimer::Check(const PortLimits& limits,
                                                 Instant now) {
   switch (facts.phase) {
     case ConnectionFacts::Phase::kUnidentified:
-      return CloseAfter(opened_ + kPrefaceTimeout, now);
+      return CloseAfter(opened_ + limits.preface_timeout, now);
     case ConnectionFacts::Phase::kHttp2:
       return CheckHttp2(limits, facts, queued_bytes, now);
     case ConnectionFacts::Phase::kHttp1:  // its server has timeouts of its own
@@ -55,7 +52,7 @@ ConnectionTimer::Verdict ConnectionTimer::CheckHttp2(const PortLimits& limits,
                                                      const ConnectionFacts& facts,
                                                      absl::FunctionRef<std::size_t()> queued_bytes,
                                                      Instant now) {
-  const Duration pause = facts.is_established ? kTimeoutWithoutPings : Duration();
+  const Duration pause = facts.is_established ? limits.pause_timeout : Duration();
   const Duration timeout =
       std::max(limits.keepalive_timeout, limits.allows_pauses ? pause : Duration());
   // A paused client has as long as it would have to respond to a ping.

@@ -52,8 +52,11 @@ struct PortLimits {
   // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
   Duration keepalive_interval = Seconds(10);
   Duration keepalive_timeout = Seconds(5);
-  // Whether an established client may pause beyond that timeout during calls, as it may between them.
+  // An established client may pause for this long between calls. With `allows_pauses`, also during them.
+  Duration pause_timeout = Seconds(2 * 3600);
   bool allows_pauses = false;
+  // For a connection's first bytes. Longer than the 20 s that gRPC's clients allow for a connection attempt.
+  Duration preface_timeout = Seconds(30);
 
   // ---- ConnectionPolicy::UpdateLimits() adapts these to the memory that is left.
 

@@ -357,6 +357,9 @@ std::string ValidateSaturation(const Settings& settings) {
   if (settings.memory_bytes == 0 && (settings.contests != 0 || settings.filling_key_bytes != 0)) {
     return "contests and filling_key_bytes need memory_bytes";
   }
+  if (settings.memory_bytes == 0 && settings.crowds_port != 0) {
+    return "crowds_port needs memory_bytes";
+  }
   if (settings.disk_bytes == 0 && settings.fills_disk != 0) {
     return "fills_disk needs disk_bytes";
   }
@@ -372,7 +375,7 @@ std::string ValidateSaturation(const Settings& settings) {
          {&Settings::writers, &Settings::listers, &Settings::visitors, &Settings::paused_watchers,
           &Settings::paused_listers, &Settings::paused_writers, &Settings::bulk_keys,
           &Settings::filling_key_bytes, &Settings::fills_disk, &Settings::absence_us,
-          &Settings::repeats_faults, &Settings::contests}) {
+          &Settings::repeats_faults, &Settings::contests, &Settings::crowds_port}) {
       if (field.field == load && settings.*load != 0 && settings.saturated_rounds == 0) {
         return absl::StrCat(field.name, " needs saturated_rounds");
       }

@@ -110,7 +110,7 @@ void DrawSaturated(Random random, Draft& plan) {
   settings.disk_bytes = 96 << 20;
   settings.disk_reserve_bytes = 2 << 20;
   settings.open_files = 64;
-  settings.saturated_rounds = 1;
+  settings.saturated_rounds = settings.crowds_port = 1;
   settings.saturated_value_bytes = Pick(random, {8000, 16'000});
   settings.saturated_keys = 640'000 / settings.saturated_value_bytes;
   const std::uint64_t kind = random.Below(5);

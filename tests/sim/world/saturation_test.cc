@@ -113,6 +113,23 @@ TEST(SaturatedPlanTest, SettingsThatWouldBeIgnoredAreRefused) {
             "fills_disk needs disk_bytes of at least four times disk_reserve_bytes");
 }
 
+TEST(SaturatedPlanTest, TheClientPortWithstandsCrowds) {
+  Plan plan;
+  plan.clocks.resize(static_cast<std::size_t>(plan.settings.nodes));
+  plan.settings.fault_phase_us = 1'000'000;
+  plan.settings.saturated_rounds = plan.settings.crowds_port = 1;
+  EXPECT_EQ(Validate(plan), "crowds_port needs memory_bytes");
+  plan.settings.memory_bytes = 8 << 20;
+  Trace trace;
+  World world(plan, trace);
+  EXPECT_EQ(Broken([&] {
+              world.Start();
+              world.Run();
+            }),
+            "");
+  EXPECT_GT(world.calls().frames(), 800U);
+}
+
 TEST_F(SaturationTest, ANodeRecoversFromAFullIndex) {
   EXPECT_EQ(PropertyBrokenBy(&Settings::filling_key_bytes, [](World&) {}), "");
 }
