@@ -92,6 +92,7 @@ void CallPolicy::Close(CallAccount& call) {
   Release(call, call.receiving_bytes);
   SetUnsent(call, 0, /*is_finished=*/true);
   --open_calls_;
+  exchanges_ -= call.has_exchange ? 1 : 0;
   --usage_.streams;
 }
 

@@ -84,6 +84,7 @@ struct CallAccount {
   std::size_t receiving_bytes = 0;
   std::size_t unsent_bytes = 0;
   std::size_t finished_bytes = 0;
+  bool has_exchange = false;
   bool is_large = false;    // it is an incomplete upload
   bool is_granted = false;  // the window covers its whole message
 };
@@ -116,8 +117,13 @@ class CallPolicy {
   bool TryOpen();
   // REQUIRES: DropRequest() was called, or the whole connection is closing.
   void Close(CallAccount& call);
-  // The memory of the open calls, without their requests and responses.
-  std::size_t open_call_bytes() const { return open_calls_ * kOpenCallBytes; }
+  // Called when a streaming method has accepted the call. From then on, CallGate charges its memory.
+  void BeginExchange(CallAccount& call) {
+    call.has_exchange = true;
+    ++exchanges_;
+  }
+  // The memory of the other open calls, without their requests and responses.
+  std::size_t open_call_bytes() const { return (open_calls_ - exchanges_) * kOpenCallBytes; }
 
   // ---- Receiving requests
 
@@ -259,6 +265,7 @@ class CallPolicy {
   PortUsage& usage_;
   FlowControl& windows_;
   std::size_t open_calls_ = 0;
+  std::size_t exchanges_ = 0;                     // among them
   std::map<std::int32_t, CallAccount*> uploads_;  // the incomplete ones
   std::size_t upload_bytes_ = 0;
   bool has_narrow_windows_ = false;

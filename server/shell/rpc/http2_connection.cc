@@ -303,6 +303,7 @@ void Http2Connection::BeginCall(Stream& stream) {
     if (stream.exchange == nullptr) {
       RespondError(stream, std::move(stream.status));
     } else {
+      policy_.BeginExchange(stream.account);
       StartResponse(stream);
     }
     return;

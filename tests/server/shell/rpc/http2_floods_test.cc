@@ -348,6 +348,19 @@ TEST_F(Http2FloodTest, AbandonedStreamsAreBounded) {
   EXPECT_EQ(dependencies_.usage->streams, 0u);
 }
 
+TEST_F(Http2FloodTest, OnlyCallsWithoutAnExchangeAreChargedToTheConnection) {
+  const auto bytes_of_100 = [this](const char* method) {
+    const std::size_t before = connection_->lasting_bytes();
+    for (int i = 0; i < 100; ++i) {
+      client_.Open(method);
+    }
+    Pump();
+    return connection_->lasting_bytes() - before;
+  };
+  EXPECT_LT(bytes_of_100(kEcho), 200'000U);
+  EXPECT_GT(bytes_of_100(kUnary), 200'000U);
+}
+
 TEST_F(Http2FloodTest, StalledRequestsCountOnlyReceivedBytes) {
   const std::string partial = Framed(std::string(1'000'000, 'x')).substr(0, 105);
   for (int i = 0; i < 10; ++i) {
