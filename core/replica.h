@@ -15,6 +15,8 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <variant>
 #include <vector>
 
 #include "core/disk_space.h"
@@ -36,6 +38,7 @@
 namespace lockstep {
 
 struct StateMachineType;
+class MemoryHold;
 class MemoryLedger;
 
 namespace kv {
@@ -111,6 +114,51 @@ struct ReplicaConfig {
   std::uint64_t memory_bytes_max = 0;
 };
 
+// Responses of at least this size are slow to encode. Smaller ones should not wait for them.
+inline constexpr std::uint64_t kLargeResponseBytes = 64 << 10;
+
+// What the requests in flight at a member may hold together (core/admission/shares.h).
+struct Capacity {
+  std::uint64_t pending_requests_max = Limits().pending_requests_max;
+  // The members share this. They should not exceed the leader's limit, or their commands wait there.
+  std::uint64_t log_bytes_max = raft::Config().uncommitted_bytes_max;
+  // Key and value bytes in responses that clients have not read. Half is for small ones; the other half is
+  // ReplicaConfig::large_reads_bytes_max.
+  std::uint64_t response_bytes_max = 256 << 20;
+  // A request reserves its expected response, but at most this much.
+  std::uint64_t large_response_bytes = kLargeResponseBytes;
+  // Cost::work: that of 16,384 puts. Another client's request waits for this much, and one more command.
+  std::uint64_t work_max = 64 << 10;
+};
+
+// A command that a follower has forwarded to its leader.
+struct ForwardedCommand {
+  NodeId from;
+  raft::Forward forward;
+};
+
+// A request or a forwarded command that admission has decided on. A replica starts nothing else.
+class Admitted {
+ public:
+  // Null for a forwarded command.
+  const Request* request() const { return std::get_if<Request>(&what_); }
+  // Whether it has started before, and then had to wait.
+  bool has_started() const { return has_started_; }
+  // What it last waited for.
+  WaitReason waited_for() const { return waited_for_; }
+
+ private:
+  friend class Admission;
+  friend class Replica;
+  explicit Admitted(Request&& request) : what_(std::move(request)) {}
+  explicit Admitted(ForwardedCommand&& forwarded) : what_(std::move(forwarded)) {}
+
+  std::variant<Request, ForwardedCommand> what_;
+  std::optional<Refusal> refusal_;
+  bool has_started_ = false;
+  WaitReason waited_for_ = WaitReason::kNone;
+};
+
 using raft::Event;
 using raft::PartWanted;
 using raft::Role;
@@ -184,7 +232,7 @@ struct IndexParts {
   std::uint64_t leases = 0;
   std::uint64_t watches = 0;
   std::uint64_t other =
-      0;  // the responses that sessions have saved, a standby's staged changes, and fragmentation
+      0;  // users and roles, the responses that sessions have saved, a standby's staged changes, and fragmentation
 };
 
 // How long entries took from their first slice to their last. One that never paused counts as 0.
@@ -284,9 +332,29 @@ class Replica {
   // Handles one message. Stale, repeated, reordered and ill-formed messages are normal input.
   void Receive(const raft::Message& message, Instant now);
 
-  // Takes a client's request; its reply comes with some later effects, perhaps the next.
+  // ---- A client's request is admitted, then starts with Submit(), and its reply comes with some later effects. Only Submit() has
+  // effects, and it must be the next input after the function that has returned its argument.
+
+  void SetCapacity(const Capacity& capacity);
+  // While the member list may not describe this member, requests that need a leader wait.
+  void SetListed(bool is_listed);
+  // Returns the request if it can start now, or must be refused. Otherwise it waits for TakeAdmitted().
   // REQUIRES: request.id was not used before.
-  void Submit(Request request, Instant now);
+  [[nodiscard]] std::optional<Admitted> Admit(Request&& request, Instant now);
+  // Returns the next waiting request that can start, or whose deadline has passed. Call it after each Admit() or input
+  // until it returns nullopt; also by admission_deadline(), and regularly while awaits_taken_responses().
+  [[nodiscard]] std::optional<Admitted> TakeAdmitted(Instant now);
+  Instant admission_deadline() const;
+  void Submit(Admitted&& admitted, Instant now);
+  // Ends a request's share of the capacity; call it for each reply. The `bytes` of its response count against its
+  // client until the hold is destroyed. Nullopt: there is no memory for them, and the response must be dropped.
+  std::optional<MemoryHold> Deliver(const Reply& reply, std::uint64_t bytes);
+  // Asks about each request that has not started, and treats those for which `gives_up` is true as expired. Call it
+  // regularly. `may_be_stuck` is as MayBeStuck() for a request that has started.
+  void GiveUpWaiting(const std::function<bool(RequestId, bool may_be_stuck)>& gives_up,
+                     Instant now);
+  // Calls `visit` with each request that waits for admission or for memory, whether it has started or not.
+  void VisitWaiting(const std::function<void(RequestId, WaitReason)>& visit) const;
 
   // Refuses a pending request now, as its deadline would. A read stops its work; a command may still take effect.
   // Ignores a request that is not pending.
@@ -334,7 +402,7 @@ class Replica {
   // awaits_taken_responses(), and otherwise before the next large read.
   void ResponseTaken(RequestId id);
   bool awaits_taken_responses() const;
-  // Whether a read waits for memory although its client holds none.
+  // Whether a request waits for the memory of other clients' large responses, and delays others or holds none.
   bool has_starved_read() const;
   // Whether a watch waits for the memory of other streams' large responses (WatchResponse::is_large).
   bool has_starved_watch() const;

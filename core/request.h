@@ -3,6 +3,8 @@
 #ifndef LOCKSTEP_CORE_REQUEST_H_
 #define LOCKSTEP_CORE_REQUEST_H_
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -24,14 +26,24 @@ struct TransferLeadership {
   NodeId target;
 };
 
+using RequestBody =
+    std::variant<kv::OpenSession, kv::Transact, Read, raft::MembershipChange, TransferLeadership,
+                 kv::CloseSession, kv::Compact, kv::GrantLease, kv::RevokeLease, kv::RenewLease,
+                 kv::AuthChange, kv::LogIn, kv::RenewToken, kv::SetAlarm, kv::StandbyCommand>;
+
+// What a request takes while it is in flight (core/admission/cost.h).
+struct Cost {
+  std::uint64_t log_bytes = 0;
+  std::uint64_t work = 0;        // of applying it, in the units of ReplicaConfig::slice_units
+  bool returns_values = false;   // so it needs memory for its response
+  bool depends_on_data = false;  // admission adds the work for the keys that it affects
+};
+
 struct Request {
   RequestId id;
   // The replica replies by this time, with Reason::kTimedOut if it has no outcome yet.
   Instant deadline = Instant::Never();
-  std::variant<kv::OpenSession, kv::Transact, Read, raft::MembershipChange, TransferLeadership,
-               kv::CloseSession, kv::Compact, kv::GrantLease, kv::RevokeLease, kv::RenewLease,
-               kv::AuthChange, kv::LogIn, kv::RenewToken, kv::SetAlarm, kv::StandbyCommand>
-      body;
+  RequestBody body;
   // If true, a follower forwards a command to the leader. Otherwise it refuses with the leader's ID.
   bool forwards = false;
   // If true, the request waits out an election or a leadership transfer, up to its deadline, instead of being refused.
@@ -39,7 +51,7 @@ struct Request {
   bool waits_for_leader = false;
   // A request of any kind gets a Reason if these credentials do not permit it.
   kv::Credentials credentials = {};
-  // Identifies the connection. If it is not 0, a read that needs ReplicaConfig::large_read_bytes or more counts against
+  // Identifies the connection, which gets a share of the capacity. If it is not 0, a read that needs ReplicaConfig::large_read_bytes or more counts against
   // that client's share of memory until Replica::ResponseTaken(). Its reply has `is_counted` set.
   std::uint64_t client = 0;
   // Replaces `deadline`, if it is later, once a read has started.
@@ -50,7 +62,36 @@ struct Request {
   // transaction on another thread. It is kv::EncodeCommand() of `credentials` and a command that has passed Check().
   // The replica refuses it if it needs a higher cluster version.
   Bytes encoded = {};
+  // CostOf() the body, before it was encoded. If it is not set, admission computes it.
+  std::optional<Cost> cost = {};
 };
+
+// What a request waits for before it can proceed.
+enum class WaitReason : std::uint8_t {
+  kNone,  // at most for its turn
+  // Requests in flight hold its client's share of the member's capacity, or all of it.
+  kPendingRequests,
+  kResponseMemory,
+  kWork,
+  kLogShare,
+  // The log takes no such command now.
+  kCommit,    // too many entries are not committed
+  kApplying,  // its memory is uncertain until earlier entries are applied
+  kCheckpoint,
+  // The member is not ready.
+  kFirstLeader,  // which sets the cluster version, or skips revisions after a restore
+  kTransfer,     // of leadership
+  kMemberList,   // which may not describe this member yet
+};
+// For metrics and logs.
+inline constexpr std::array kWaitReasonNames = {
+    "turn",       "pending-requests", "response-memory", "work",         "log-share",
+    "commit",     "applying",         "checkpoint",      "first-leader", "leadership-transfer",
+    "member-list"};
+static_assert(kWaitReasonNames.size() == static_cast<std::size_t>(WaitReason::kMemberList) + 1);
+inline const char* Name(WaitReason reason) {
+  return kWaitReasonNames[static_cast<std::size_t>(reason)];
+}
 
 // Where a request spends its time.
 enum class RequestPhase : std::uint8_t {
@@ -61,6 +102,13 @@ enum class RequestPhase : std::uint8_t {
   kLoad,         // waiting for values from the disk
   kSend,         // being encoded, and read by the client
 };
+
+constexpr RequestPhase PhaseOf(WaitReason reason) {
+  return reason <= WaitReason::kLogShare     ? RequestPhase::kQueue
+         : reason == WaitReason::kApplying   ? RequestPhase::kApply
+         : reason == WaitReason::kCheckpoint ? RequestPhase::kSync
+                                             : RequestPhase::kReplication;
+}
 
 // How the replica established that its state was fresh enough for a read.
 enum class ReadPath : std::uint8_t {

@@ -18,7 +18,7 @@ struct Sizes {
   // Containers of the rest of the replica.
   std::size_t request_indexes = 0;  // deadlines and waiters
   std::size_t confirmed_reads = 0;
-  std::size_t held_commands = 0;  // not yet proposed or forwarded
+  std::size_t held_commands = 0;  // have started, and wait for admission again
   std::size_t proposed_commands = 0;
   std::size_t forwarded_commands = 0;
   std::size_t forwards_seen = 0;    // leader only, for deduplication
@@ -27,7 +27,7 @@ struct Sizes {
   std::size_t watch_streams = 0;
   std::size_t value_sets = 0;   // tasks that wait for values from disk
   std::size_t large_reads = 0;  // admitted reads, and clients with waiting reads
-  // Forwarded commands that a leader delays while its writes to state.db lag behind the applied state.
+  // Forwarded commands that wait for admission at a leader.
   std::size_t held_forwards = 0;
   std::size_t lease_calls = 0;     // leader only: keep-alives and queries that wait
   std::size_t lease_renewals = 0;  // in memory

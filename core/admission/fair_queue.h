@@ -23,10 +23,12 @@ class FairQueue {
  public:
   void PushBack(const Key& key, Item item) { Activate(key).items.push_back(std::move(item)); }
   void PushFront(const Key& key, Item item) { Activate(key).items.push_front(std::move(item)); }
-  // Returns an item that has had its turn, but could not use it. Its lane comes first again.
-  void PutBack(const Key& key, Item item) {
+  // Returns an item that has had its turn, but could not use it. Its lane comes first again. Within the lane, it
+  // follows the first items for which `precedes(item)` is true.
+  template <class Precedes>
+  void PutBack(const Key& key, Item item, Precedes&& precedes) {
     Lane& lane = Activate(key);
-    lane.items.push_front(std::move(item));
+    lane.items.insert(std::ranges::find_if_not(lane.items, precedes), std::move(item));
     auto turn = turns_.extract({lane.start, lane.turn});
     lane.start = 0;
     turn.key() = {0, lane.turn};
@@ -49,7 +51,7 @@ class FairQueue {
       // A lane that could not use its turns has saved none.
       now_ = std::max(now_, lane.start);
       lane.start = now_ + *cost;
-      now_ += *cost / turns_.size();  // or a stream of new lanes would always come first
+      cheapest_ = *cost == 0 || (cheapest_ != 0 && cheapest_ < *cost) ? cheapest_ : *cost;
       auto taken = turns_.extract(turn);
       if (!lane.items.empty()) {
         lane.turn = ++last_turn_;
@@ -62,6 +64,19 @@ class FairQueue {
     return std::nullopt;
   }
 
+  // Removes and returns the lane's first item, without a charge. REQUIRES: Contains(key).
+  Item TakeFirstOf(const Key& key) {
+    Lane& lane = lanes_.at(key);
+    Item item = std::move(lane.items.front());
+    lane.items.pop_front();
+    --size_;
+    if (lane.items.empty()) {
+      turns_.erase({lane.start, lane.turn});
+    }
+    RemoveIdleLanes();
+    return item;
+  }
+
   // Removes and returns the items for which `matches(item)` is true, without a charge.
   template <class Matches>
   std::vector<Item> TakeIf(Matches&& matches) {
@@ -69,7 +84,7 @@ class FairQueue {
     for (auto turn = turns_.begin(); turn != turns_.end();) {
       std::list<Item>& items = turn->second->second.items;
       for (auto item = items.begin(); item != items.end();) {
-        if (matches(std::as_const(*item))) {
+        if (matches(*item)) {
           taken.push_back(std::move(*item));
           item = items.erase(item);
         } else {
@@ -111,7 +126,8 @@ class FairQueue {
   Lane& Activate(const Key& key) {
     const auto lane = lanes_.try_emplace(key).first;
     if (lane->second.items.empty()) {
-      lane->second.start = std::max(lane->second.start, now_);
+      // Slightly ahead, or a stream of new lanes would stop the virtual time.
+      lane->second.start = std::max(lane->second.start, now_ + cheapest_);
       lane->second.turn = ++last_turn_;
       turns_.emplace(std::pair(lane->second.start, lane->second.turn), lane);
     }
@@ -124,6 +140,7 @@ class FairQueue {
     if (turns_.empty()) {
       lanes_.clear();
       now_ = 1;
+      cheapest_ = 0;
     } else if (lanes_.size() > 2 * turns_.size() + kIdleLanes) {
       std::erase_if(lanes_, [](const auto& each) { return each.second.items.empty(); });
     }
@@ -134,7 +151,8 @@ class FairQueue {
   Lanes lanes_;
   // The lanes that have items, by start time and then by arrival.
   std::map<std::pair<std::uint64_t, std::uint64_t>, typename Lanes::iterator> turns_;
-  std::uint64_t now_ = 1;  // virtual time: what a lane that always waits has received
+  std::uint64_t now_ = 1;       // virtual time: the latest start of an item that was taken
+  std::uint64_t cheapest_ = 0;  // the lowest cost but 0 since the queue was empty
   std::uint64_t last_turn_ = 0;
   std::size_t size_ = 0;
 };

@@ -84,6 +84,14 @@ void Reservations::Release(RequestId id) {
   bytes_ += CountedBytesOf(lane.client);
 }
 
+void Reservations::VisitWaiting(const std::function<void(RequestId)>& visit) const {
+  waiting_.VisitLanes([&](const Lane&, const auto& lane) {
+    for (const Waiting& each : lane) {
+      visit(each.id);
+    }
+  });
+}
+
 bool Reservations::has_starved_lane() const {
   bool is_starved = false;
   waiting_.VisitLanes(

@@ -67,6 +67,7 @@ class Reservations {
     return Holds(id) ? admitted_.at(id).hold.bytes() : 0;
   }
   std::uint64_t BytesOf(const Lane& lane) const;
+  void VisitWaiting(const std::function<void(RequestId)>& visit) const;
   bool has_waiting() const { return !waiting_.empty(); }
   // Whether a read waits only because of other lanes.
   bool has_starved_lane() const;

@@ -19,12 +19,27 @@ constexpr Duration kExpiryInterval = Milliseconds(100);
 
 std::size_t LeasesAtOnce() { return Buggify(BuggifyPoint::kOneEntry) ? 1 : kLeasesAtOnce; }
 
+std::optional<Reason> ErrorOf(const LeaseCall& call, const kv::Machine& machine) {
+  if (!call.is_query && machine.auth().is_enabled()) {
+    if (const auto denial = machine.Authorize(call.credentials)
+                                .Check(kv::CommandView(kv::RenewLease{call.lease}))) {
+      return denial;
+    }
+  }
+  if (!machine.standby().is_active()) {
+    return Reason::kNotActive;
+  }
+  return machine.store().leases().Holds(call.lease) ? std::nullopt
+                                                    : std::optional(Reason::kLeaseNotFound);
+}
+
 }  // namespace
 
 void LeaseAuthority::NoteRole(const raft::Node& node) {
   const bool leads = node.role() == raft::Role::kLeader;
   if (leading_ && (!leads || leading_->term != node.current_term())) {
-    for (auto* const queue : {&leading_->decided, &leading_->deferred, &leading_->arrived}) {
+    for (auto* const queue :
+         {&leading_->decided, &leading_->deferred, &leading_->arrived, &leading_->fresh}) {
       for (WaitingCall& waiting : *queue) {
         waiting.call.reply.reset();
         finished_.push_back(std::move(waiting.call));
@@ -41,7 +56,13 @@ void LeaseAuthority::NoteRole(const raft::Node& node) {
 
 void LeaseAuthority::Submit(LeaseCall call, const raft::Node& node) {
   NoteRole(node);
-  leading_->arrived.push_back({.call = std::move(call), .index = node.commit_index()});
+  leading_->fresh.push_back({.call = std::move(call), .index = node.commit_index()});
+}
+
+void LeaseAuthority::Proposed(const kv::CommandView& command, Index index, const raft::Node& node,
+                              const kv::Machine& machine) {
+  NoteRole(node);
+  leading_->barriers.Add(command, index, machine);
 }
 
 // The state must be between two entries, and have all that earlier leaders have committed.
@@ -66,6 +87,7 @@ void LeaseAuthority::Proceed(raft::Node& node, const kv::Machine& machine) {
     TakeOver(node, machine);
   }
   if (!leading_->is_serving) {
+    DecideUnaffected(node, machine);
     return;
   }
   if (RenewalTable& table = exchange_.table();
@@ -73,6 +95,7 @@ void LeaseAuthority::Proceed(raft::Node& node, const kv::Machine& machine) {
     table.SetConfiguration(node.committed_membership().index);
     table.Extend(node.cluster_time());
   }
+  DecideUnaffected(node, machine);
   if (MayDecide(node, machine)) {
     std::deque<Expiring>& expiring = leading_->expiring;
     while (!expiring.empty() && expiring.front().index <= machine.applied_index()) {
@@ -109,6 +132,22 @@ void LeaseAuthority::TakeOver(raft::Node& node, const kv::Machine& machine) {
   }
 }
 
+// An entry that is not applied may grant the lease or a permission, so an error needs the current state.
+void LeaseAuthority::DecideUnaffected(raft::Node& node, const kv::Machine& machine) {
+  Leading& leading = *leading_;
+  leading.barriers.EraseUpTo(machine.applied_index());
+  for (; !leading.fresh.empty(); leading.fresh.pop_front()) {
+    WaitingCall& waiting = leading.fresh.front();
+    const bool is_behind = machine.is_applying() || waiting.index > machine.applied_index();
+    if (is_behind && leading.is_serving && !waiting.call.is_query &&
+        !leading.barriers.Affect(waiting.call.lease) && !ErrorOf(waiting.call, machine)) {
+      Decide(std::move(waiting.call), node, machine);
+    } else {
+      leading.arrived.push_back(std::move(waiting));
+    }
+  }
+}
+
 void LeaseAuthority::DecideCalls(raft::Node& node, const kv::Machine& machine) {
   for (auto* const queue : {&leading_->deferred, &leading_->arrived}) {
     // A call that is deferred again goes to the end.
@@ -125,16 +164,7 @@ void LeaseAuthority::Decide(LeaseCall call, raft::Node& node, const kv::Machine&
   Leading& leading = *leading_;
   RenewalTable& table = exchange_.table();
   const kv::LeaseRow* const row = machine.store().leases().Find(call.lease);
-  std::optional<Reason> error;
-  if (!call.is_query && machine.auth().is_enabled()) {
-    error = machine.Authorize(call.credentials).Check(kv::CommandView(kv::RenewLease{call.lease}));
-  }
-  if (!error && !machine.standby().is_active()) {
-    error = Reason::kNotActive;
-  }
-  if (!error && row == nullptr) {
-    error = Reason::kLeaseNotFound;
-  }
+  const std::optional<Reason> error = ErrorOf(call, machine);
   const ClusterTime now = table.Extend(node.cluster_time());
   if (!error && !call.is_query) {
     const bool is_expiring = std::ranges::any_of(leading.expiring, [&call](const Expiring& entry) {

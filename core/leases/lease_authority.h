@@ -13,6 +13,7 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/leases/expiry_queue.h"
+#include "core/leases/lease_barriers.h"
 #include "core/leases/renewal_exchange.h"
 #include "core/raft/node.h"
 #include "core/request.h"
@@ -46,6 +47,9 @@ class LeaseAuthority {
   }
   // REQUIRES: `node` leads.
   void Submit(LeaseCall call, const raft::Node& node);
+  // Records which keep-alives must wait for a client's command. REQUIRES: `node` leads, and has appended it at `index`.
+  void Proposed(const kv::CommandView& command, Index index, const raft::Node& node,
+                const kv::Machine& machine);
   // Call it after each input, once committed entries are applied.
   void Proceed(raft::Node& node, const kv::Machine& machine);
   // Returns the calls that have a reply, and those that have none because this node has stepped down.
@@ -59,9 +63,9 @@ class LeaseAuthority {
 
   const RenewalTable& table() const { return exchange_.table(); }
   std::size_t calls() const {
-    return leading_
-               ? leading_->arrived.size() + leading_->deferred.size() + leading_->decided.size()
-               : 0;
+    return leading_ ? leading_->fresh.size() + leading_->arrived.size() +
+                          leading_->deferred.size() + leading_->decided.size()
+                    : 0;
   }
 
  private:
@@ -86,7 +90,9 @@ class LeaseAuthority {
     Term term;
     std::optional<ClusterTime> unknown_until = {};  // once the voters' tables are collected
     bool is_serving = false;                        // and those are in the log
-    std::deque<WaitingCall> arrived = {};
+    LeaseBarriers barriers = {};
+    std::deque<WaitingCall> fresh = {};     // since the last Proceed()
+    std::deque<WaitingCall> arrived = {};   // wait for all entries that were committed before them
     std::deque<WaitingCall> deferred = {};  // for an entry about their lease
     std::deque<WaitingCall> decided = {};
     std::optional<Logging> logging = {};
@@ -103,6 +109,8 @@ class LeaseAuthority {
   void NoteRole(const raft::Node& node);
   bool MayDecide(const raft::Node& node, const kv::Machine& machine) const;
   void TakeOver(raft::Node& node, const kv::Machine& machine);
+  // Decides the fresh keep-alives that will succeed whatever the entries that are not applied do.
+  void DecideUnaffected(raft::Node& node, const kv::Machine& machine);
   void DecideCalls(raft::Node& node, const kv::Machine& machine);
   void Decide(LeaseCall call, raft::Node& node, const kv::Machine& machine);
   void FinishConfirmed(const raft::Node& node);

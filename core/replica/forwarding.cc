@@ -14,10 +14,6 @@ namespace {
 // This exceeds the number of commands whose duplicates can still be in flight.
 constexpr std::size_t kSeenMax = 65'536;
 
-std::uint64_t HeldBytesOf(const Forwarding::Received& received) {
-  return sizeof(received) + received.forward.command.size();
-}
-
 }  // namespace
 
 void Forwarding::Enqueue(const Request& request, Bytes command, Requests& requests) {
@@ -140,7 +136,6 @@ void Forwarding::UpdateSeenTerm(const raft::Node& node) {
                                                                                  : Term();
   if (std::exchange(seen_term_, term) != term) {
     seen_.clear();
-    TakeHeld();  // their senders have given up
   }
 }
 
@@ -252,40 +247,9 @@ bool Forwarding::RecordIfNew(NodeId from, const raft::Forward& command, Term ter
 }
 
 void Forwarding::Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node) {
-  messages_.push_back(node.MakeMessage(from, seen_term_, reply));
-}
-
-void Forwarding::Hold(Received received, const raft::Node& node) {
-  held_bytes_ += HeldBytesOf(received);
-  Share& share = shares_[received.from];
-  share = {share.commands + 1, share.bytes + HeldBytesOf(received)};
-  held_.push_back(std::move(received));
-  const std::uint64_t bytes_max = node.config().uncommitted_bytes_max;
-  while (held_bytes_ > bytes_max) {
-    const auto excess = std::ranges::find_if(shares_, [&](const auto& each) {
-      return each.second.commands > 1 && each.second.bytes > bytes_max / shares_.size();
-    });
-    if (excess == shares_.end()) {
-      return;
-    }
-    const auto oldest = std::ranges::find(held_, excess->first, &Received::from);
-    Respond(oldest->from,
-            {.number = oldest->forward.number,
-             .position = {},
-             .refusal = Reason::kOverloaded,
-             .text = "too many writes wait at the leader; uncommitted-bytes-max is " +
-                     std::to_string(bytes_max)},
-            node);
-    held_bytes_ -= HeldBytesOf(*oldest);
-    excess->second = {excess->second.commands - 1, excess->second.bytes - HeldBytesOf(*oldest)};
-    held_.erase(oldest);
+  if (seen_term_ != Term()) {  // or else the sender has given up
+    messages_.push_back(node.MakeMessage(from, seen_term_, reply));
   }
-}
-
-std::deque<Forwarding::Received> Forwarding::TakeHeld() {
-  held_bytes_ = 0;
-  shares_.clear();
-  return std::exchange(held_, {});
 }
 
 void Forwarding::PrependMessages(std::vector<raft::Message>& messages) {

@@ -88,16 +88,6 @@ class Forwarding {
   bool RecordIfNew(NodeId from, const raft::Forward& command, Term term);
   void Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
-  struct Received {
-    NodeId from;
-    raft::Forward forward;
-  };
-  // Keeps a command that cannot be proposed yet. A follower admits only its share of uncommitted_bytes_max, or one
-  // command of any size. If it has more here, its oldest have expired, and they are refused once the limit is reached.
-  void Hold(Received received, const raft::Node& node);
-  // Removes and returns the held commands, in order of arrival.
-  std::deque<Received> TakeHeld();
-
   // Prepends the outgoing messages to `messages`, so that a follower learns a command's position before its entry.
   void PrependMessages(std::vector<raft::Message>& messages);
 
@@ -105,7 +95,6 @@ class Forwarding {
     return unsent_.size() + deferred_.size() + in_flight_.size() + late_.size();
   }
   std::size_t seen() const { return seen_.size(); }
-  std::size_t held() const { return held_.size(); }
 
  private:
   using CommandsByNumber = std::map<std::uint64_t, Command>;  // by command number
@@ -139,13 +128,6 @@ class Forwarding {
   };
   std::map<std::pair<NodeId, std::uint64_t>, SeenRun> seen_;
   std::uint64_t seen_count_ = 0;
-  std::deque<Received> held_;
-  std::uint64_t held_bytes_ = 0;
-  struct Share {
-    std::size_t commands = 0;
-    std::uint64_t bytes = 0;
-  };
-  std::map<NodeId, Share> shares_;  // of held_, by sender
   Term seen_term_;
   Instant last_led_at_;
 

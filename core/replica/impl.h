@@ -1,6 +1,5 @@
 // The implementation of Replica (core/replica.h), the deterministic core of a node: Raft and the key-value state.
-// A read of at least large_read_bytes waits for a memory budget, and range reads above exclusive_read_bytes run one at
-// a time.
+
 #ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
 #define LOCKSTEP_CORE_REPLICA_IMPL_H_
 
@@ -12,7 +11,11 @@
 #include <variant>
 #include <vector>
 
+#include "core/admission/admission.h"
+#include "core/admission/footprint.h"
 #include "core/admission/ledger.h"
+#include "core/admission/readiness.h"
+#include "core/admission/write_gate.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/revision_skip.h"
 #include "core/leases/lease_authority.h"
@@ -25,7 +28,6 @@
 #include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
 #include "core/replica/forwarding.h"
-#include "core/replica/index_growth.h"
 #include "core/replica/lag_tracker.h"
 #include "core/replica/log_clock.h"
 #include "core/replica/maintenance_schedule.h"
@@ -35,7 +37,6 @@
 #include "core/replica/value_loads.h"
 #include "core/replica/waiting_reads.h"
 #include "core/replica/watches.h"
-#include "core/replica/write_pacer.h"
 
 namespace lockstep {
 
@@ -54,20 +55,23 @@ class Replica::Impl {
         applier_(config.slice_units, config.load_bytes, &loads_, &counts_),
         maintenance_(config, random.Child(kScrubStream).Next(), node_.now()),
         leases_(config.bounds.renewal_window, random.Child(kLeaseStream).Next()),
-        reads_(config.read_bytes_max, config.read_and_index_bytes_max,
-               {config.slice_units, config.load_bytes, config.large_read_bytes},
-               {&memory_, config.large_reads_bytes_max, config.large_read_bytes,
-                config.exclusive_read_bytes},
-               &loads_, &leases_.table()),
         clock_(config.bounds.renewal_window),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
-        pacer_(config.backlog_bytes_max, config.raft.disk_stall_timeout),
         retention_(config),
         forwarding_(random.Next()),
         commit_notice_(config.commit_notice_delay),
         watches_(config.watch_progress_interval, config.watch_limits,
                  {config.slice_units, config.load_bytes}, &loads_, &memory_),
+        footprint_(config_, &memory_, node_, machine_, checkpoints_, watches_),
+        gate_(config_, &node_, machine_, checkpoints_, footprint_,
+              {.erase_history = [this] { EraseHistory(); },
+               .report_shortage = [this] { ReportShortage(); }}),
+        readiness_(node_, machine_, digests_, gate_),
+        admission_(config_, &memory_, node_, machine_, readiness_, gate_, &requests_),
+        reads_(config.read_bytes_max, config.read_and_index_bytes_max,
+               {config.slice_units, config.load_bytes, config.large_read_bytes}, &admission_,
+               &loads_, &leases_.table()),
         replay_(replay),
         skip_source_{.unix_time = unix_time, .random = random.Child(kSkipStream).Next()},
         started_(node_.now()) {
@@ -106,9 +110,9 @@ class Replica::Impl {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
         if (forwarding_.RecordIfNew(message.from, *forward, message.term)) {
           const Index last = node_.log().last_index();
-          ProposeForwarded({message.from, *forward}, now);
+          ProposeForwarded({message.from, *forward}, /*has_turn=*/false, now);
           if (node_.log().last_index() > last) {
-            return;  // as in Submit()
+            return;  // as in Start()
           }
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
@@ -153,7 +157,12 @@ class Replica::Impl {
 
   void EndWatch(WatchStreamId stream) { watches_.End(stream); }
 
-  void Submit(Request&& request, Instant now);
+  void SetListed(bool is_listed) { readiness_.SetListed(is_listed); }
+  Admission& admission() { return admission_; }
+  // These carry out what admission has decided.
+  void Start(Request&& request, bool has_started, Instant now);
+  void Refuse(RequestId id, Refusal refusal, Instant now);
+  void ResumeForwarded(ForwardedCommand forwarded, Instant now);
 
   void Cancel(RequestId id, Instant now) {
     node_.TimeIs(now);
@@ -161,14 +170,15 @@ class Replica::Impl {
     ProcessAfterInput();
   }
 
-  // Whether the request may be waiting for something other than this node's own work.
-  bool MayBeStuck(RequestId id) const {
+  // Whether requests may be waiting for something other than this node's own work.
+  bool MayBeStuck() const {
     const bool is_load_stalled =
         applier_.is_loading() &&
         node_.now() >= applier_.last_slice() + config_.raft.election_timeout;
-    const bool is_busy = (is_applying() && !is_load_stalled) || BlocksWrites();
-    return !requests_.IsStartedRead(id) && (!is_busy || node_.leader() == NodeId());
+    const bool is_busy = (is_applying() && !is_load_stalled) || gate_.BlocksWrites();
+    return !is_busy || node_.leader() == NodeId();
   }
+  bool MayBeStuck(RequestId id) const { return !requests_.IsStartedRead(id) && MayBeStuck(); }
   void VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const;
 
   void Persisted(WriteId id, Instant now) {
@@ -185,7 +195,7 @@ class Replica::Impl {
     // The versions of keys up to this ID are in state.db now, so the cache may evict their values.
     machine_.cache().Stored(checkpoints_.stored_row());
     Emit(Event::Kind::kCheckpointStored, checkpoints_.stored());
-    pacer_.CheckpointStored(node_.now());
+    gate_.CheckpointStored();
     AcknowledgeIfDue(now);
     node_.Advance(now);
     node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
@@ -216,10 +226,6 @@ class Replica::Impl {
   void Maintained(const MaintenanceResult& result, Instant now) {
     maintenance_.EndStep(result, now);
   }
-  // A lane queues one client's large gets or range reads. It is starved if it waits for memory that only others hold.
-  void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }  // the client has it, or has left
-  bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
-  bool has_starved_read() const { return reads_.budget().has_starved_lane(); }
   bool has_starved_watch() const { return watches_.has_starved_watch(); }
   // appliable_index() is the commit index, capped at the last entry that is durable in this node's log.
   bool is_applying() const { return applied() < node_.appliable_index(); }
@@ -255,16 +261,16 @@ class Replica::Impl {
     Sizes sizes = node_.GetSizes();
     sizes.request_indexes = requests_.index_size();
     sizes.confirmed_reads = reads_.size();
-    sizes.held_commands = held_.size();
+    sizes.held_commands = admission_.put_back();
     sizes.proposed_commands = proposed_.size();
     sizes.forwarded_commands = forwarding_.size();
     sizes.forwards_seen = forwarding_.seen();
-    sizes.held_forwards = forwarding_.held();
+    sizes.held_forwards = admission_.forwarded();
     sizes.digests = digests_.size();
     sizes.retention_marks = retention_.size();  // revision samples for MVCC auto-compaction
     sizes.watch_streams = watches_.stream_count();
     sizes.value_sets = loads_.size();  // tasks that wait for values from disk
-    sizes.large_reads = reads_.budget().size();
+    sizes.large_reads = admission_.reservations().size();
     sizes.lease_calls = leases_.calls();
     sizes.lease_renewals = leases_.table().size();
     return sizes;
@@ -305,128 +311,26 @@ class Replica::Impl {
   // are built only if a request was waiting at the start.
   Index last_started_index() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
-  // ---- Memory and disk space (impl_memory.cc)
-
-  // The index, and all else that shares its limit.
-  std::uint64_t IndexBytes() const {
-    return machine_.store().history().reserved_bytes() + BytesBesideHistory();
-  }
-  std::uint64_t BytesBesideHistory() const {
-    return machine_.store().leases().bytes() + FragmentedBytes() + machine_.session_reply_bytes() +
-           watches_.bytes() + machine_.standby().staged_bytes();
-  }
-  IndexParts DivideIndex() const;
-  // The program's part of the limit covers some fragmentation.
-  std::uint64_t FragmentedBytes() const {
-    const std::uint64_t bytes =
-        memory_.has_limit() ? machine_.store().history().fragmented_bytes() : 0;
-    return bytes - std::min(bytes, budget().fragmentation);
-  }
-
-  // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
-  std::uint64_t LastingIndexBytes() const {
-    const kv::History& history = machine_.store().history();
-    if (history.compacted() != machine_.revision() || history.is_sweeping()) {
-      return IndexBytes();
-    }
-    const std::uint64_t tombstones = history.past_bytes() / kv::Version::kPutBytes;
-    return IndexBytes() -
-           (history.bytes() + FragmentedBytes()) / (history.size() + tombstones + 1) * tombstones;
-  }
+  // ---- Disk space and the index's limit (impl_space.cc)
 
   // Decides whether data may be added.
   void MeasureSpace(DiskSpace space, Instant now);
-  void CountMemory();
-  // Whether the data must not grow until slow clients have returned memory.
-  bool AwaitsLentMemory() const {
-    return lent_memory_deadline_ && node_.now() < *lent_memory_deadline_;
-  }
-  // Whether the log must not grow until more of it is applied.
-  bool LogOutrunsApplying() const { return is_applying() && AreBuffersFull(); }
-  bool AreBuffersFull() const {
-    return memory_.has_limit() && BufferBytes() > memory_.Minimum(MemoryAccount::kRaft);
-  }
-  // Whether the log has so many puts that are not applied that more would delay reads. REQUIRES: this node leads.
-  bool PutsOutrunApplying();
-  // Decides on a command that adds `bytes` to the index; kUnknown until the present log is applied.
-  // REQUIRES: this node leads.
-  enum class Fit : std::uint8_t { kYes, kNo, kUnknown };
-  Fit FitsIndex(std::uint64_t bytes);
-  // If much of the index is history, makes the next entries compact and erase it. Returns whether there are such entries.
-  bool EraseHistory();
-  // The memory of the log, and of the changes that no checkpoint has stored.
-  std::uint64_t BufferBytes() const;
-  std::uint64_t CacheBytesMax() const;
-  // The values that one entry may copy. Applying waits for a checkpoint while as much is not stored.
-  std::uint64_t CopiedBytesMax() const {
-    return std::max(budget().copied_values, config_.limits.request_bytes_max);
-  }
+  void ReportShortage();
+  // Makes the next entries compact and erase the history.
+  void EraseHistory();
 
-  bool RowsExceed(std::uint64_t bytes) const { return checkpoints_.row_bytes() > bytes; }
-  bool AwaitsCheckpoint() const {
-    // The log of a follower that is catching up may leave no room for more rows than make a checkpoint due.
-    const bool has_many_rows = RowsExceed(AreBuffersFull() ? budget().rows_until_checkpoint
-                                                           : budget().rows_until_applying_waits);
-    return (checkpoints_.copied_bytes() > CopiedBytesMax() || has_many_rows) &&
-           !machine_.is_applying() && machine_.CanBeStored();
-  }
-  bool HasBacklog() const {
-    return checkpoints_.backlog_bytes() > config_.backlog_bytes_max ||
-           (RowsExceed(budget().rows_until_writes_wait) && checkpoints_.is_in_flight());
-  }
-  bool HoldsWrites() const { return HasBacklog() || is_paced_; }  // at the limit, or near it
-
-  // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
-  Instant AcknowledgesAt() const {
-    if (node_.role() == raft::Role::kLeader) {
-      return {};
-    }
-    const std::uint64_t backlog = checkpoints_.backlog_bytes();
-    const bool must_apply_first = LogOutrunsApplying() || (is_applying() && AwaitsCheckpoint());
-    if (backlog / 2 > config_.backlog_bytes_max || must_apply_first) {
-      return Instant::Never();
-    }
-    // Only entries are paced, and not a vote.
-    return node_.durable_index() == node_.log().last_index() ? Instant()
-                                                             : pacer_.AcknowledgesAt(backlog);
-  }
-  // Returns when the pacer releases a held write or acknowledgement.
-  Instant PacerDeadline() const {
-    return std::min(is_paced_ ? pacer_.AdmitsAt(checkpoints_.backlog_bytes()) : Instant::Never(),
-                    withheld_write_ ? AcknowledgesAt() : Instant::Never());
-  }
   void AcknowledgeIfDue(Instant now) {
     node_.TimeIs(now);
-    if (withheld_write_ && node_.now() >= AcknowledgesAt()) {
+    if (withheld_write_ && node_.now() >= gate_.AcknowledgesAt()) {
       node_.Persisted(*std::exchange(withheld_write_, std::nullopt), now);
     }
   }
 
-  bool CheckpointStalls(Instant now) const {
-    now = std::max(now, node_.now());  // the clock may have stepped back
-    return now - std::min(now, has_backlog_since_) >= config_.raft.disk_stall_timeout;
-  }
-
-  // Whether this node leads, and only its checkpoint keeps transactions out of the log.
-  bool BlocksWrites() const {
-    return HoldsWrites() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
-  }
-  // Whether this node leads, and a command waits for earlier ones to commit. None may overtake it, unless
-  // lets_renewals_pass_.
-  bool IsLogFull() const {
-    return log_full_at_ && node_.role() == raft::Role::kLeader && !node_.is_transferring();
-  }
   // A conflict means that the leader's log has another history, which Raft rules out unless members have lost data.
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
-  // Whether the members' data differs, and no majority says which is right.
-  bool IsDisputed() const { return digests_.disputed() != Index(); }
-  bool AwaitsSkip() const { return machine_.store().history().awaits_skip(); }
-  // Requests and watches wait until the first leader has raised the version of old data, or skipped revisions after a restore.
-  bool AwaitsFirstLeader() const {
-    return AwaitsSkip() || machine_.rules() < raft::kOldestServedVersion;
-  }
   bool MayStartWatches() const {
-    return MayServeLocalState() && !IsDisputed() && !machine_.is_unloaded() && !AwaitsFirstLeader();
+    return MayServeLocalState() && !readiness_.IsDisputed() && !machine_.is_unloaded() &&
+           !readiness_.AwaitsFirstLeader();
   }
 
   // Whether this node leads, and committed entries may be missing from its applied state.
@@ -434,11 +338,6 @@ class Replica::Impl {
     return node_.role() == raft::Role::kLeader &&
            (applied() < node_.commit_index() ||
             node_.log().TermAt(applied()) != node_.current_term());
-  }
-
-  // Whether a higher cluster version than the applied one is in the log, or is about to be.
-  bool AwaitsVersion() const {
-    return node_.AwaitsVersion() || node_.membership().membership.rules > machine_.rules();
   }
 
   void Emit(Event::Kind kind, Index index, std::string text = {}) {
@@ -459,21 +358,20 @@ class Replica::Impl {
   void Administer(Request request, Instant now, bool is_confirmed);
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
   // cannot fill the log.
-  void AdmitCommand(Request&& request, Instant now, bool is_confirmed);
+  void StartCommand(Request&& request, Instant now, bool is_confirmed);
   // In these two, `command` is a view of `payload`.
   void ProposeOrForward(Request&& request, const kv::CommandView& command, const Bytes& payload,
                         Instant now);
-  // Returns the command's log position, a refusal, or nullopt if it must wait because IsLogFull().
-  using Proposal = std::optional<std::variant<raft::LogPosition, Refusal>>;
-  Proposal Propose(const kv::CommandView& command, const Bytes& payload,
-                   const kv::Credentials& credentials, Instant now);
-  // Holds this command and all later ones until the present log is applied. Returns nullopt.
-  Proposal AwaitAppliedLog(bool lets_renewals_pass = false);
+  WriteGate::Outcome Propose(const kv::CommandView& command, const Bytes& payload,
+                             const kv::Credentials& credentials, Instant now);
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(std::string_view invoked) const;
   std::string ConflictWithMachine(const kv::TransactView& command) const;
-  // Proposes a command that a follower has forwarded, and responds to the follower.
-  void ProposeForwarded(Forwarding::Received received, Instant now);
+  // Proposes a command that a follower has forwarded, and responds to the follower. Unless it has its turn, it may have
+  // to wait for one.
+  void ProposeForwarded(ForwardedCommand forwarded, bool has_turn, Instant now);
+  // Refuses the forwarded commands that wait, unless this node leads.
+  void RefuseQueuedForwards();
   // Proposes the commands that were queued for forwarding when this node became the leader.
   void ProposeQueued();
 
@@ -481,7 +379,7 @@ class Replica::Impl {
 
   // Passes a keep-alive or a read of a lease to the leader's LeaseAuthority.
   void CallLeaseAuthority(Request request);
-  void CallForFollower(const Forwarding::Received& received, LeaseId lease,
+  void CallForFollower(const ForwardedCommand& received, LeaseId lease,
                        kv::Credentials credentials);
   void HandleLeaseReply(const raft::ForwardReply& reply);
   void FinishLeaseCall(Request request, const raft::LeaseReply& reply);
@@ -495,10 +393,11 @@ class Replica::Impl {
   void EvictSessionsIfDue();
   // Routes again the requests that waited for the applied state to be confirmed as current.
   void ResumeConfirmed();
-  // Releases the watches and commands that waited for the replay, a cluster version, a transfer, a checkpoint or a commit.
+  // Releases the reads and watches that waited for the replay or for the first leader.
   void ReleaseHeld();
-  // Proposes the held forwarded commands, or refuses them if this node no longer leads.
-  void ReleaseForwards();
+  void ServeReads() {
+    reads_.ServeReady(machine_, node_.appliable_index(), clock_.Now(node_), requests_);
+  }
   void ApplyCommitted();
   // `awaited` is the lowest revision for which a watch is loading values.
   bool MayApply(std::optional<Revision> awaited) const;
@@ -545,8 +444,6 @@ class Replica::Impl {
 
   ReplicaConfig config_;
   MemoryLedger memory_;
-  MemoryHold data_memory_{memory_.meter(MemoryAccount::kData)};
-  MemoryHold raft_memory_{memory_.meter(MemoryAccount::kRaft)};
   raft::Node node_;
   kv::Machine machine_;
   DiskReserve reserve_;
@@ -560,14 +457,11 @@ class Replica::Impl {
   MaintenanceSchedule maintenance_;
   Requests requests_;
   LeaseAuthority leases_;
-  WaitingReads reads_;
   ProposedCommands proposed_;
   Administration administration_;
   LogClock clock_;
   DigestExchange digests_;  // compares hashes of the data with peers, to detect divergence
   Checkpoints checkpoints_;
-  IndexGrowth growth_;
-  std::optional<Instant> lent_memory_deadline_;  // set while the ledger is overdrawn
   // The snapshot that is being received.
   struct Incoming {
     std::uint64_t index_bytes = 0;                 // PartOutcome::index_bytes
@@ -576,29 +470,23 @@ class Replica::Impl {
     bool is_discarded = false;  // results for its chunks may still arrive
   };
   Incoming incoming_;
-  WritePacer pacer_;
-  bool is_paced_ = false;  // as of the last ReleaseHeld(), so that no write overtakes a held one
   Retention retention_;
   Index last_eviction_;  // no more sessions are evicted until this entry is applied
   Forwarding forwarding_;
   CommitNotice commit_notice_;
   Watches watches_;
+  Footprint footprint_;
+  WriteGate gate_;
+  Readiness readiness_;
+  Admission admission_;
+  WaitingReads reads_;
   Replay replay_;  // after a restart, tracks catching up with the state that was served before
   kv::SkipSource skip_source_;  // as of started_
   Instant started_;
   Term skip_proposed_in_;
   LagTracker lag_;
-  HeldCommands held_;
-  std::optional<Index>
-      log_full_at_;      // the commit index when a command exceeded uncommitted_bytes_max
-  Index awaited_index_;  // if not 0, that command instead needs this entry applied
-  // Only transactions and grants queue behind that command, since a burst of them may outlast a lease's TTL.
-  bool lets_renewals_pass_ = false;
-  bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
-  // Durable, but reported to node_ only at AcknowledgesAt().
+  // Durable, but reported to node_ only at WriteGate::AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
-  Instant blocks_writes_since_ = Instant::Never();
-  Instant has_backlog_since_ = Instant::Never();
 
   std::optional<std::string> cannot_apply_;  // why this program cannot apply the log or the data
   std::optional<std::string> diverged_;      // the reason, once this replica has diverged

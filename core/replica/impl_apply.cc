@@ -26,25 +26,26 @@ void Replica::Impl::ProcessAfterInput() {
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
   SkipRevisionsIfDue();
-  CompactIfDue(node_.LacksSpace());  // before held commands fill the log again
+  CompactIfDue(node_.LacksSpace());  // before waiting commands fill the log again
   EvictSessionsIfDue();
   ProceedWithLeases();
   ReleaseHeld();
+  RefuseQueuedForwards();
+  gate_.Update();
   reads_.RetryLeaderless(node_, requests_);
-  reads_.ServeReady(machine_, clock_.Now(node_), requests_);
+  ServeReads();
   ResumeConfirmed();
   commit_notice_.SendIfDue(node_);
   if (std::optional<Checkpoint> checkpoint = checkpoints_.Begin(
-          machine_, reserve_.disk_is_short() || RowsExceed(budget().rows_until_checkpoint) ||
-                        AwaitsCheckpoint() || MustUnload())) {
-    pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
+          machine_, reserve_.disk_is_short() || gate_.NeedsCheckpoint() || MustUnload())) {
+    gate_.CheckpointBegan();
     effects_.state_writes.emplace_back(*std::move(checkpoint));
   }
 }
 
 // An earlier leader's entry may still do it, until one of this term is applied.
 void Replica::Impl::SkipRevisionsIfDue() {
-  if (!AwaitsSkip() || node_.role() != raft::Role::kLeader || LeadsWithStaleState() ||
+  if (!readiness_.AwaitsSkip() || node_.role() != raft::Role::kLeader || LeadsWithStaleState() ||
       skip_proposed_in_ == node_.current_term()) {
     return;
   }
@@ -61,7 +62,7 @@ void Replica::Impl::SkipRevisionsIfDue() {
 void Replica::Impl::CompactIfDue(bool lacks_space) {
   const std::uint64_t free_bytes = lacks_space ? 0 : reserve_.left();
   const std::optional<Revision> compact_to =
-      retention_.DueCompaction(machine_, free_bytes, node_.now(), BytesBesideHistory());
+      retention_.DueCompaction(machine_, free_bytes, node_.now(), footprint_.BytesBesideHistory());
   if (!compact_to || node_.role() != raft::Role::kLeader ||
       machine_.rules() < raft::kOldestServedVersion) {
     return;
@@ -84,7 +85,7 @@ void Replica::Impl::CompactIfDue(bool lacks_space) {
 void Replica::Impl::EvictSessionsIfDue() {
   const std::uint64_t bytes_max = budget().saved_responses;
   if (machine_.session_reply_bytes() <= bytes_max || node_.role() != raft::Role::kLeader ||
-      applied() < last_eviction_ || AwaitsFirstLeader()) {
+      applied() < last_eviction_ || readiness_.AwaitsFirstLeader()) {
     return;
   }
   std::size_t closed = 0;
@@ -123,54 +124,18 @@ void Replica::Impl::ReleaseHeld() {
   if (MayStartWatches()) {
     watches_.Release(machine_, node_.now());
   }
-  is_paced_ = node_.now() < pacer_.AdmitsAt(checkpoints_.backlog_bytes());
-  // Own and forwarded commands take turns at a full log. Only transactions go on to wait for a checkpoint.
-  const bool has_new_space =
-      log_full_at_ &&
-      (!IsLogFull() || (awaited_index_ != Index() ? applied() >= awaited_index_
-                                                  : node_.commit_index() > *log_full_at_));
-  if (has_new_space) {
-    log_full_at_.reset();
-    awaited_index_ = {};
-    lets_renewals_pass_ = false;
-  }
-  const bool releases_forwards = has_new_space || !BlocksWrites();
-  if (releases_forwards && is_forwards_turn_) {
-    ReleaseForwards();
-  }
-  if (!held_.empty() && !AwaitsFirstLeader() && !AwaitsVersion() && !node_.is_transferring() &&
-      !IsLogFull() && (has_new_space || !HoldsWrites())) {
-    for (Request& request : held_.Release(requests_)) {
-      RouteRequest(std::move(request), node_.now());
-    }
-    forwarding_.SendAndExpire(node_, requests_);
-  }
-  has_backlog_since_ = HasBacklog() ? std::min(has_backlog_since_, node_.now()) : Instant::Never();
-  blocks_writes_since_ = BlocksWrites() && HasBacklog()
-                             ? std::min(blocks_writes_since_, node_.now())
-                             : Instant::Never();
-  if (releases_forwards) {
-    ReleaseForwards();
-  }
-}
-
-void Replica::Impl::ReleaseForwards() {
-  if (forwarding_.held() > 0 && !IsLogFull()) {
-    for (Forwarding::Received& received : forwarding_.TakeHeld()) {
-      ProposeForwarded(std::move(received), node_.now());
-    }
-  }
 }
 
 // A transfer, unlike stepping down, keeps a leader for reads and leases if all members' disks are slow.
 void Replica::Impl::TransferIfCheckpointStalls() {
   const Duration timeout = config_.raft.disk_stall_timeout;
+  const Instant since = gate_.blocks_writes_since();
   // TransferLeadership() picks the target itself, and returns an error text, or "" if the transfer has begun.
-  if (blocks_writes_since_ != Instant::Never() && node_.now() >= blocks_writes_since_ + timeout &&
+  if (since != Instant::Never() && node_.now() >= since + timeout &&
       node_.TransferLeadership(NodeId(), node_.now()).empty()) {
     Emit(Event::Kind::kCheckpointStalled, checkpoints_.stored(),
          "a checkpoint has blocked writes for " +
-             std::to_string((node_.now() - blocks_writes_since_).ns / 1'000'000) +
+             std::to_string((node_.now() - since).ns / 1'000'000) +
              " ms, so this node transfers leadership");
   }
 }
@@ -219,7 +184,8 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
       awaited && !machine_.is_applying() &&
       machine_.revision().value > awaited->value + config_.watch_limits.versions_at_once / 4;
   return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch &&
-         !AwaitsCheckpoint() && !AwaitsLentMemory() && !machine_.is_unloaded();
+         !gate_.ApplyingAwaitsCheckpoint() && !footprint_.AwaitsLentMemory() &&
+         !machine_.is_unloaded();
 }
 
 bool Replica::Impl::MayStartEntry(const raft::Entry& entry) {
@@ -309,7 +275,8 @@ void Replica::Impl::ConfigureMachine() {
   const kv::KeyRange markers{std::string(kv::kMarkerPrefix), std::string(kv::kMarkersEnd)};
   machine_.store().history().Walk(markers, Revision(), [this](const kv::Version& marker) {
     const std::string name(marker.key->key().substr(kv::kMarkerPrefix.size()));
-    if (!machine_.hosted().Is(name)) {
+    // A key with a value is a client's, from before the prefix was reserved.
+    if (marker.value_size() == 0 && !machine_.hosted().Is(name)) {
       cannot_apply_ =
           "the data is that of state machine \"" + absl::CEscape(name) +
           "\", which this program does not have: use the program that was built with it";

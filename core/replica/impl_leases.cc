@@ -30,7 +30,7 @@ void Replica::Impl::CallLeaseAuthority(Request request) {
   }
 }
 
-void Replica::Impl::CallForFollower(const Forwarding::Received& received, LeaseId lease,
+void Replica::Impl::CallForFollower(const ForwardedCommand& received, LeaseId lease,
                                     kv::Credentials credentials) {
   leases_.Submit({.lease = lease,
                   .is_query = received.forward.query.has_value(),
@@ -57,8 +57,10 @@ void Replica::Impl::FinishLeaseCall(Request request, const raft::LeaseReply& rep
   } else if (reply.error != 0) {
     requests_.Respond(request.id, kv::CommandResult(static_cast<Reason>(reply.error)));
   } else {
+    // The leader may not have applied what this member has already reported.
+    const Revision revision = std::max(reply.revision, machine_.revision());
     requests_.Respond(request.id,
-                      kv::CommandResult(kv::LeaseRenewed{reply.time_to_live, reply.revision}));
+                      kv::CommandResult(kv::LeaseRenewed{reply.time_to_live, revision}));
   }
 }
 

@@ -1,4 +1,4 @@
-// Admits requests, and turns commands into log entries.
+// Starts the requests that were admitted, and turns commands into log entries.
 
 #include <algorithm>
 #include <optional>
@@ -11,74 +11,10 @@
 #include "core/assert.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
-#include "core/kv/mvcc/needed_values.h"
 #include "core/replica/impl.h"
 
 namespace lockstep {
 namespace {
-
-// Returns an error message, or an empty string if the request is well-formed and within the limits.
-std::string ValidateRequest(const Request& request, const Limits& limits) {
-  return std::visit(
-      [&](const auto& body) {
-        using T = std::decay_t<decltype(body)>;
-        if constexpr (std::is_same_v<T, raft::MembershipChange> ||
-                      std::is_same_v<T, TransferLeadership>) {
-          return std::string();  // the leader validates these
-        } else {
-          return Check(body, limits);
-        }
-      },
-      request.body);
-}
-
-// Returns true if the response may have to wait until this member has applied more entries.
-bool NeedsNewEntries(const Request& request) {
-  const auto* read = std::get_if<Read>(&request.body);
-  return read == nullptr ? request.forwards
-                         : read->consistency == Consistency::kLinearizable ||
-                               read->consistency == Consistency::kLease;
-}
-
-// Returns true if the request must wait while checkpoints are behind.
-bool WritesKeys(const Request& request) {
-  const auto* standby = std::get_if<kv::StandbyCommand>(&request.body);
-  return standby == nullptr ? std::holds_alternative<kv::Transact>(request.body)
-                            : standby->action == kv::StandbyCommand::Action::kApply ||
-                                  standby->action == kv::StandbyCommand::Action::kStage;
-}
-
-// Whether a command is executed although the members' data differs. An operator must be able to log in, and a dispute
-// that a majority settles a moment later must not cost a client its lease.
-template <class Command>
-bool IsExecutedInDispute(const Command& command) {
-  return std::holds_alternative<kv::LogIn>(command) ||
-         std::holds_alternative<kv::RenewToken>(command) ||
-         std::holds_alternative<kv::SetAlarm>(command) ||
-         std::holds_alternative<kv::RenewLease>(command) ||
-         std::holds_alternative<kv::CloseSession>(command);
-}
-
-// The operator also needs to be authorized, and to remove the member that is wrong.
-bool IsServedInDispute(const Request& request) {
-  const auto* read = std::get_if<Read>(&request.body);
-  return (read != nullptr && read->auth.has_value()) || IsExecutedInDispute(request.body) ||
-         std::holds_alternative<raft::MembershipChange>(request.body) ||
-         std::holds_alternative<TransferLeadership>(request.body);
-}
-
-// Cheap filters that return false for nearly all transactions.
-bool MaySort(const kv::TransactionView& transaction) {
-  return !transaction.nested.empty() ||
-         std::ranges::any_of(transaction.ranges, [](const kv::Range& range) {
-           return range.target == kv::SortTarget::kValue;
-         });
-}
-bool MayKeepValues(const kv::TransactionView& transaction) {
-  return !transaction.nested.empty() ||
-         std::ranges::any_of(transaction.then, &kv::OperationView::keeps_value) ||
-         std::ranges::any_of(transaction.otherwise, &kv::OperationView::keeps_value);
-}
 
 // Moves the command out of the body, which keeps its alternative. REQUIRES: the body is a command.
 kv::Command TakeCommand(Request& request) {
@@ -118,43 +54,48 @@ Bytes EncodeRequest(Request& request) {
 
 }  // namespace
 
-void Replica::Impl::Submit(Request&& request, Instant now) {
+void Replica::Impl::Start(Request&& request, bool has_started, Instant now) {
   CORE_ASSERT(!requests_.IsPending(request.id));
   node_.TimeIs(now);
-  std::string problem =
-      request.encoded.empty() ? ValidateRequest(request, config_.limits) : std::string();
-  const bool needs_no_write = std::holds_alternative<Read>(request.body) ||
-                              std::holds_alternative<kv::RenewLease>(request.body);
-  if (!problem.empty()) {
-    requests_.Refuse(request.id, Reason::kInvalid, std::move(problem));
-  } else if (requests_.size() >= config_.limits.pending_requests_max) {
-    requests_.Refuse(request.id, Reason::kOverloaded,
-                     "too many pending requests; pending-requests-max is " +
-                         std::to_string(config_.limits.pending_requests_max));
-  } else if (now >= request.deadline) {
-    requests_.Refuse(request.id, Reason::kOverloaded,
-                     "the deadline passed before the request began");
-  } else if (node_.role() != raft::Role::kLeader && NeedsNewEntries(request) &&
-             ((needs_no_write ? node_.DiskHoldsBack() : node_.DiskStalls()) ||
-              (CheckpointStalls(now) && std::holds_alternative<kv::Transact>(request.body)))) {
-    requests_.Respond(request.id, Refusal{Reason::kDiskStalled, node_.leader(), kDiskStalled});
-  } else {
-    const Index last = node_.log().last_index();
-    const bool is_transaction = std::holds_alternative<kv::Transact>(request.body);
-    RouteRequest(std::move(request), now);
-    if (is_transaction && node_.log().last_index() > last) {
-      return;  // an entry that is not durable yet lets nothing else proceed
-    }
+  if (!has_started && now >= request.deadline) {
+    return Refuse(
+        request.id,
+        {.reason = Reason::kQueueFull, .text = "the deadline passed before the request began"},
+        now);
   }
+  if (!has_started && readiness_.IsHeldBackByDisk(request, now)) {
+    return Refuse(request.id, {Reason::kDiskStalled, node_.leader(), kDiskStalled}, now);
+  }
+  const Index last = node_.log().last_index();
+  const bool is_transaction = std::holds_alternative<kv::Transact>(request.body);
+  RouteRequest(std::move(request), now);
+  // An entry that is not durable yet lets nothing else proceed.
+  if (!is_transaction || node_.log().last_index() == last) {
+    ProcessAfterInput();
+  }
+}
+
+void Replica::Impl::Refuse(RequestId id, Refusal refusal, Instant now) {
+  node_.TimeIs(now);
+  requests_.Respond(id, std::move(refusal));
   ProcessAfterInput();
+}
+
+void Replica::Impl::ResumeForwarded(ForwardedCommand forwarded, Instant now) {
+  node_.TimeIs(now);
+  const Index last = node_.log().last_index();
+  ProposeForwarded(std::move(forwarded), /*has_turn=*/true, now);
+  if (node_.log().last_index() == last) {
+    ProcessAfterInput();
+  }
 }
 
 // A read barrier holds a request until a linearizable read could be served. It then returns here with `is_confirmed`.
 void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirmed) {
-  if (IsDisputed() && !IsServedInDispute(request)) {
+  if (readiness_.IsRefusedInDispute(request)) {
     requests_.Refuse(request.id, Reason::kDataInconsistent, kDataInconsistent);
-  } else if (AwaitsSkip()) {
-    held_.Hold(std::move(request), requests_);
+  } else if (const WaitReason wait = admission_.WaitOf(request, now); wait != WaitReason::kNone) {
+    admission_.PutBack(std::move(request), wait);
   } else if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
     const bool is_behind =
@@ -187,12 +128,8 @@ void Replica::Impl::RouteRequest(Request&& request, Instant now, bool is_confirm
   } else if (std::holds_alternative<raft::MembershipChange>(request.body) ||
              std::holds_alternative<TransferLeadership>(request.body)) {
     Administer(std::move(request), now, is_confirmed);
-  } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
-             (request.waits_for_leader && node_.is_transferring()) ||
-             ((HoldsWrites() || IsLogFull()) && WritesKeys(request))) {
-    held_.Hold(std::move(request), requests_);
   } else {
-    AdmitCommand(std::move(request), now, is_confirmed);
+    StartCommand(std::move(request), now, is_confirmed);
   }
 }
 
@@ -218,7 +155,7 @@ void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) 
   }
 }
 
-void Replica::Impl::AdmitCommand(Request&& request, Instant now, bool is_confirmed) {
+void Replica::Impl::StartCommand(Request&& request, Instant now, bool is_confirmed) {
   const Bytes payload = EncodeRequest(request);
   kv::CommandView command;
   if (!kv::ReadCommand(payload, command)) {
@@ -256,113 +193,51 @@ void Replica::Impl::ProposeOrForward(Request&& request, const kv::CommandView& c
     forwarding_.Enqueue(request, payload, requests_);
     return;
   }
-  const Proposal proposed = Propose(command, payload, request.credentials, now);
-  if (!proposed) {
-    held_.Hold(std::move(request), requests_);
-  } else if (const auto* refusal = std::get_if<Refusal>(&*proposed)) {
-    requests_.Respond(request.id, *refusal);
+  WriteGate::Outcome outcome = Propose(command, payload, request.credentials, now);
+  if (const auto* const position = std::get_if<raft::LogPosition>(&outcome)) {
+    requests_.Accept(request.id, request.deadline, AwaitsEntry{*position});
+  } else if (const auto* const wait = std::get_if<WaitReason>(&outcome)) {
+    admission_.PutBack(std::move(request), *wait);
   } else {
-    requests_.Accept(request.id, request.deadline,
-                     AwaitsEntry{std::get<raft::LogPosition>(*proposed)});
-    is_forwards_turn_ = true;
+    requests_.Respond(request.id, std::get<Refusal>(std::move(outcome)));
   }
 }
 
-Replica::Impl::Proposal Replica::Impl::AwaitAppliedLog(bool lets_renewals_pass) {
-  lets_renewals_pass_ = lets_renewals_pass;
-  log_full_at_ = node_.commit_index();
-  awaited_index_ = node_.log().last_index();
-  return std::nullopt;
-}
-
-Replica::Impl::Proposal Replica::Impl::Propose(const kv::CommandView& command, const Bytes& payload,
-                                               const kv::Credentials& credentials, Instant now) {
-  const auto refuse = [](Reason reason, std::string text) {
-    return Refusal{.reason = reason, .leader = {}, .text = std::move(text)};
-  };
+WriteGate::Outcome Replica::Impl::Propose(const kv::CommandView& command, const Bytes& payload,
+                                          const kv::Credentials& credentials, Instant now) {
   if (node_.role() != raft::Role::kLeader) {
     return NotLeaderRefusal(node_.leader());
   }
-  if (IsDisputed() &&
-      !IsExecutedInDispute(command)) {  // forwarded by a member that does not refuse it yet
-    return refuse(Reason::kDataInconsistent, kDataInconsistent);
+  // It may come from a member that does not refuse it yet.
+  if (readiness_.IsDisputed() && !IsExecutedInDispute(command)) {
+    return Refusal{.reason = Reason::kDataInconsistent, .text = kDataInconsistent};
+  }
+  if (const WaitReason wait =
+          gate_.Leads() ? gate_.WaitOf(ClassOf(command), now) : WaitReason::kNone;
+      wait != WaitReason::kNone) {
+    return wait;
   }
   const auto* transact = std::get_if<kv::TransactView>(&command);
-  if (IsLogFull() && (transact != nullptr || std::holds_alternative<kv::GrantLease>(command) ||
-                      !lets_renewals_pass_)) {
-    return std::nullopt;
-  }
-  // A retry (same session and sequence number) waits for its existing entry, unless that has started to apply.
-  if (const auto position =
-          transact == nullptr
-              ? std::nullopt
-              : proposed_.Find(*transact, credentials, node_.log(), last_started_index())) {
-    return *position;
-  }
-  if (std::string conflict = transact == nullptr ? "" : ConflictWithMachine(*transact);
-      !conflict.empty()) {
-    return refuse(Reason::kInvalid, std::move(conflict));
-  }
-  const std::uint64_t growth = memory_.has_limit() ? IndexGrowth::Of(command) : 0;
-  const Fit fit = growth == 0 || node_.LacksSpace()             ? Fit::kYes
-                  : transact != nullptr && PutsOutrunApplying() ? Fit::kUnknown
-                                                                : FitsIndex(growth);
-  if ((fit == Fit::kUnknown || (transact != nullptr && LogOutrunsApplying())) &&
-      !node_.is_transferring()) {
-    return AwaitAppliedLog(/*lets_renewals_pass=*/true);
-  }
-  if (fit == Fit::kNo || (node_.LacksSpace() && kv::AddsData(command))) {
-    return refuse(Reason::kNoSpace, "no space for more data: only deletes and reads are served");
-  }
-  // The entry follows the log's latest configuration, which a restarted leader may not have applied
-  // yet when a follower forwards a command.
-  if (kv::VersionOf(command) > node_.membership().membership.rules) {
-    return refuse(Reason::kNotReady,
-                  "the cluster version is too low for this request: upgrade all members");
-  }
-  if (transact != nullptr && MaySort(transact->transaction) &&
-      kv::SortsTooManyValues(machine_.store(), transact->transaction, kv::kReplyBytesMax)) {
-    return refuse(Reason::kResponseTooLarge, "a transaction that writes may sort at most " +
-                                                 std::to_string(kv::kSortedKeysMax) + " keys and " +
-                                                 std::to_string(kv::kReplyBytesMax) +
-                                                 " bytes by value: use smaller ranges");
-  }
-  if (transact != nullptr && MayKeepValues(transact->transaction)) {
-    // Every member must apply the entry, so its cost must be certain. Entries that are not applied may enlarge the values.
-    const kv::TransactionCost cost = kv::CostOf(machine_.store(), transact->transaction);
-    const std::uint64_t bytes_max =
-        std::max(cost.kept_bytes, cost.kept_values * config_.limits.request_bytes_max);
-    if (bytes_max > CopiedBytesMax() && applied() < node_.log().last_index() &&
-        !node_.is_transferring()) {
-      return AwaitAppliedLog();
-    }
-    if (cost.kept_values > 1 && cost.kept_bytes > CopiedBytesMax()) {
-      return refuse(Reason::kInvalid,
-                    "the puts with ignore_value would copy " + std::to_string(cost.kept_bytes) +
-                        " bytes, but memory-bytes-max allows " + std::to_string(CopiedBytesMax()) +
-                        ": use several transactions");
-    }
-  }
-  auto proposed = node_.Propose(payload, now);
-  if (const auto* refusal = std::get_if<raft::ProposalRefusal>(&proposed)) {
-    switch (*refusal) {
-      case raft::ProposalRefusal::kNotLeader:
-        return NotLeaderRefusal(node_.leader());
-      case raft::ProposalRefusal::kTransferring:
-        return refuse(Reason::kOverloaded, "a leadership transfer is in progress");
-      case raft::ProposalRefusal::kTooMuchUncommitted:
-        log_full_at_ = node_.commit_index();
-        return std::nullopt;
-    }
-  }
-  const auto position = std::get<raft::LogPosition>(proposed);
-  growth_.Proposed(position.index, growth);
   if (transact != nullptr) {
-    proposed_.Add(*transact, credentials, position);
-  } else if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
-    proposed_.Close(close->session);
+    // A retry (same session and sequence number) waits for its existing entry, unless that has started to apply.
+    if (const auto position =
+            proposed_.Find(*transact, credentials, node_.log(), last_started_index())) {
+      return *position;
+    }
+    if (std::string conflict = ConflictWithMachine(*transact); !conflict.empty()) {
+      return Refusal{.reason = Reason::kInvalid, .text = std::move(conflict)};
+    }
   }
-  return position;
+  WriteGate::Outcome outcome = gate_.Propose(command, payload, now);
+  if (const auto* const position = std::get_if<raft::LogPosition>(&outcome)) {
+    leases_.Proposed(command, position->index, node_, machine_);
+    if (transact != nullptr) {
+      proposed_.Add(*transact, credentials, *position);
+    } else if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
+      proposed_.Close(close->session);
+    }
+  }
+  return outcome;
 }
 
 std::string Replica::Impl::ConflictWithMachine(std::string_view invoked) const {
@@ -382,43 +257,56 @@ std::string Replica::Impl::ConflictWithMachine(const kv::TransactView& command) 
          " are the rows of a state machine: only its commands can change them or their marker";
 }
 
-void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now) {
-  // Saves decoding the whole queue after each commit. A command for a lease is far shorter.
-  constexpr std::size_t kShortCommandBytes = 1024;
-  if (IsLogFull() && received.forward.command.size() > kShortCommandBytes) {
-    return forwarding_.Hold(std::move(received), node_);
-  }
-  raft::ForwardReply reply{.number = received.forward.number, .position = {}};
+void Replica::Impl::ProposeForwarded(ForwardedCommand forwarded, bool has_turn, Instant now) {
+  const auto refuse = [this](const ForwardedCommand& refused, Reason reason, std::string text) {
+    // The follower sends it to the next leader.
+    reason = node_.is_transferring() ? Reason::kNotLeader : reason;
+    forwarding_.Respond(refused.from,
+                        {.number = refused.forward.number,
+                         .position = {},
+                         .refusal = reason,
+                         .text = std::move(text)},
+                        node_);
+  };
   kv::Credentials credentials;
-  const Bytes& payload = received.forward.command;
-  kv::CommandView view;
-  const kv::CommandView* const command =
-      kv::ReadCommand(payload, view, &credentials) ? &view : nullptr;
-  const bool leads = node_.role() == raft::Role::kLeader;
-  const auto* const renew = std::get_if<kv::RenewLease>(command);
-  if (const std::optional<LeaseId> lease = renew != nullptr ? renew->lease : received.forward.query;
-      lease && leads) {
-    return CallForFollower(received, *lease, std::move(credentials));
+  const Bytes payload = forwarded.forward.command;
+  kv::CommandView command;
+  const bool is_valid = kv::ReadCommand(payload, command, &credentials);
+  if (node_.role() != raft::Role::kLeader) {
+    return refuse(forwarded, Reason::kNotLeader, NotLeaderRefusal(node_.leader()).text);
   }
-  if (BlocksWrites() && std::get_if<kv::TransactView>(command) != nullptr) {
-    return forwarding_.Hold(std::move(received), node_);
+  const auto* const renew = is_valid ? std::get_if<kv::RenewLease>(&command) : nullptr;
+  if (const std::optional<LeaseId> lease =
+          renew != nullptr ? renew->lease : forwarded.forward.query) {
+    return CallForFollower(forwarded, *lease, std::move(credentials));
   }
-  const Proposal proposed = command != nullptr ? Propose(*command, payload, credentials, now)
-                            : !leads           ? NotLeaderRefusal(node_.leader())
-                                               : Refusal{.reason = Reason::kInvalid,
-                                                         .leader = {},
-                                                         .text = "the forwarded command cannot be decoded"};
-  if (!proposed) {
-    return forwarding_.Hold(std::move(received), node_);
+  if (!is_valid) {
+    return refuse(forwarded, Reason::kInvalid, "the forwarded command cannot be decoded");
   }
-  if (const auto* refusal = std::get_if<Refusal>(&*proposed)) {
-    reply.refusal = node_.is_transferring() ? Reason::kNotLeader : refusal->reason;
-    reply.text = refusal->text;
+  has_turn = has_turn || admission_.MayProposeForwarded(ClassOf(command), now);
+  WriteGate::Outcome outcome =
+      has_turn ? Propose(command, payload, credentials, now) : WaitReason::kNone;
+  if (const auto* const position = std::get_if<raft::LogPosition>(&outcome)) {
+    forwarding_.Respond(forwarded.from, {.number = forwarded.forward.number, .position = *position},
+                        node_);
+  } else if (auto* const refusal = std::get_if<Refusal>(&outcome)) {
+    refuse(forwarded, refusal->reason, std::move(refusal->text));
   } else {
-    reply.position = std::get<raft::LogPosition>(*proposed);
-    is_forwards_turn_ = false;
+    for (const ForwardedCommand& excess :
+         admission_.QueueForwarded(std::move(forwarded), command, has_turn)) {
+      refuse(excess, Reason::kOverloaded,
+             "too many writes wait at the leader; uncommitted-bytes-max is " +
+                 std::to_string(config_.raft.uncommitted_bytes_max));
+    }
   }
-  forwarding_.Respond(received.from, reply, node_);
+}
+
+void Replica::Impl::RefuseQueuedForwards() {
+  if (admission_.forwarded() != 0 && !gate_.Leads()) {
+    for (ForwardedCommand& forwarded : admission_.TakeForwarded()) {
+      ProposeForwarded(std::move(forwarded), /*has_turn=*/true, node_.now());
+    }
+  }
 }
 
 void Replica::Impl::VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const {
@@ -437,7 +325,7 @@ void Replica::Impl::VisitPending(const std::function<void(RequestId, RequestPhas
                 : read->index    ? phase_of_entry(*read->index)
                                  : kReplication);
     } else {
-      visit(id, HoldsWrites() ? kSync : kReplication);
+      visit(id, gate_.HoldsWrites(node_.now()) ? kSync : kReplication);
     }
   });
 }
@@ -456,18 +344,13 @@ void Replica::Impl::ProposeQueued() {
     kv::CommandView command;
     const bool is_valid = kv::ReadCommand(queued.command, command, &request.credentials);
     CORE_ASSERT(is_valid);
-    const bool is_transaction = std::holds_alternative<kv::TransactView>(command);
-    if (is_transaction) {
+    if (std::holds_alternative<kv::TransactView>(command)) {
       request.body = kv::Transact();
       request.encoded = queued.command;
     } else {
       SetCommand(request, kv::DecodeCommand(queued.command).value());
     }
-    if (is_transaction && BlocksWrites()) {
-      held_.Hold(std::move(request), requests_);
-    } else {
-      ProposeOrForward(std::move(request), command, queued.command, node_.now());
-    }
+    ProposeOrForward(std::move(request), command, queued.command, node_.now());
   }
 }
 

@@ -38,9 +38,9 @@ void Replica::Impl::StoreChunk(raft::SnapshotPart chunk) {
 std::uint64_t Replica::Impl::BytesOfBothIndexes() const {
   // Nothing is known of a snapshot before a chunk is stored, and after a restart only the last one may be missing.
   if (incoming_.index_bytes == 0) {
-    return node_.installing() ? 2 * IndexBytes() : 0;
+    return node_.installing() ? 2 * footprint_.IndexBytes() : 0;
   }
-  return IndexBytes() + incoming_.index_bytes;
+  return footprint_.IndexBytes() + incoming_.index_bytes;
 }
 
 bool Replica::Impl::MustUnload() const {
@@ -50,7 +50,7 @@ bool Replica::Impl::MustUnload() const {
 }
 
 bool Replica::Impl::MayInstall() const {
-  return incoming_.last_chunk && !AwaitsLentMemory() &&
+  return incoming_.last_chunk && !footprint_.AwaitsLentMemory() &&
          (!MustUnload() || (!machine_.is_applying() && checkpoints_.stored() == applied()));
 }
 

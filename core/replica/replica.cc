@@ -73,7 +73,7 @@ Effects Replica::Impl::TakeEffects() {
   std::vector<raft::Message> about_leases = leases_.TakeMessages(node_);
   raft::NodeEffects from_node = node_.TakeEffects();
   if (node_.role() != raft::Role::kLeader) {
-    ReleaseForwards();  // a leader that is removed steps down in that call
+    RefuseQueuedForwards();  // a leader that is removed steps down in that call
     ProceedWithLeases();
   }
   const bool leads = node_.role() == raft::Role::kLeader;
@@ -84,7 +84,7 @@ Effects Replica::Impl::TakeEffects() {
   heartbeat_due_ = leads ? from_node.deadline : Instant::Never();
   counts_.failed_read_indexes += from_node.refused_reads.empty() ? 0 : 1;
   reads_.HandleReadIndexes(from_node, node_.leader(), requests_);
-  reads_.ServeReady(machine_, clock_.Now(node_), requests_);
+  ServeReads();
   if (from_node.transfer_ended) {
     administration_.TransferEnded(*from_node.transfer_ended, requests_);
   }
@@ -102,9 +102,9 @@ Effects Replica::Impl::TakeEffects() {
   // After the heartbeats, from which a follower learns who leads.
   std::ranges::move(about_leases, std::back_inserter(from_node.messages));
   lag_.Update(node_, applied());
-  const bool was_awaiting_memory = AwaitsLentMemory();
+  const bool was_awaiting_memory = footprint_.AwaitsLentMemory();
   const bool has_more_work = CanApply() || MayInstall() || reads_.HasWork(machine_);
-  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : CacheBytesMax());
+  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : footprint_.CacheBytesMax());
   Effects effects = Take(effects_);
   if (!effects.state_writes.empty()) {
     maintenance_.StateWritten(node_.now());
@@ -119,7 +119,8 @@ Effects Replica::Impl::TakeEffects() {
   effects.cannot_apply = cannot_apply_;
   effects.replies = requests_.TakeReplies();
   reads_.CountResponses(effects.replies);
-  CountMemory();
+  footprint_.Charge(BytesOfBothIndexes(), reads_.ReservedForWrites());
+  admission_.UpdateContention();
   effects.watch_answers = watches_.TakeResponses();
   if (!diverged_) {
     diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
@@ -153,33 +154,16 @@ Effects Replica::Impl::TakeEffects() {
     effects.deadline = std::min(effects.deadline, node_.now() + Milliseconds(10));
   }
   effects.deadline =
-      std::min(effects.deadline, std::max(std::min({maintenance_.deadline(), PacerDeadline(),
-                                                    leases_.NextDeadline(node_, machine_)}),
-                                          node_.now() + Duration{1}));
+      std::min(effects.deadline,
+               std::max(std::min({maintenance_.deadline(),
+                                  withheld_write_ ? gate_.AcknowledgesAt() : Instant::Never(),
+                                  leases_.NextDeadline(node_, machine_)}),
+                        node_.now() + Duration{1}));
   if (administration_.must_remove_self() || reads_.MustRetryLeaderless(node_) ||
       reads_.has_resumed() || has_more_work) {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;
-}
-
-IndexParts Replica::Impl::DivideIndex() const {
-  const kv::History& history = machine_.store().history();
-  const std::uint64_t keys = history.size();
-  const std::uint64_t past = history.version_count() - keys;
-  const std::uint64_t live_names =
-      keys == 0 ? 0 : keys * kv::Key::AllocatedBytes(history.live_key_bytes() / keys);
-  const std::uint64_t deleted_names =
-      history.key_bytes() - std::min<std::uint64_t>(history.key_bytes(), live_names);
-  IndexParts parts;
-  parts.history = past == 0 ? 0
-                            : std::min<std::uint64_t>(
-                                  history.bytes(), past * kv::Version::kPutBytes + deleted_names);
-  parts.keys = history.reserved_bytes() - parts.history;
-  parts.leases = machine_.store().leases().bytes();
-  parts.watches = watches_.bytes();
-  parts.other = BytesBesideHistory() - parts.leases - parts.watches;
-  return parts;
 }
 
 Status Replica::Impl::GetStatus(Instant now) const {
@@ -196,8 +180,8 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.alarms = machine_.auth().alarms();
   status.standby = machine_.standby().state();
   status.data_bytes = machine_.store().history().live_bytes();
-  status.index_bytes = IndexBytes();
-  status.index_parts = DivideIndex();
+  status.index_bytes = footprint_.IndexBytes();
+  status.index_parts = footprint_.DivideIndex();
   status.leases = machine_.store().leases().size();
   status.unsynced_watches = watches_.unsynced_count();
   status.compacted = machine_.store().history().compacted();
@@ -209,14 +193,14 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.is_replaying = !replay_.is_done();
   status.is_disk_stalled = node_.DiskStalls();
   status.is_held_back_by_disk = node_.DiskHoldsBack();
-  status.is_checkpoint_stalled = CheckpointStalls(now);
+  status.is_checkpoint_stalled = gate_.CheckpointStalls(now);
   status.is_lagging = status.leader != NodeId() && lag_.IsLagging(now);
   for (PeerStatus& peer : status.peers) {
     peer.is_lagging = lag_.IsLagging(peer.id, now);
   }
   if (node_.ConflictsWithLeader()) {
     status.inconsistency = "this member's log contradicts that of its leader";
-  } else if (IsDisputed()) {
+  } else if (readiness_.IsDisputed()) {
     status.inconsistency = "the members' digests differ at index " +
                            std::to_string(digests_.disputed().value) + ", and none has a majority";
   }
@@ -275,7 +259,33 @@ void Replica::WatchTaken(WatchStreamId stream, std::uint64_t bytes, Instant now)
   impl_->WatchTaken(stream, bytes, now);
 }
 void Replica::EndWatch(WatchStreamId stream) { impl_->EndWatch(stream); }
-void Replica::Submit(Request request, Instant now) { impl_->Submit(std::move(request), now); }
+void Replica::SetCapacity(const Capacity& capacity) { impl_->admission().SetCapacity(capacity); }
+void Replica::SetListed(bool is_listed) { impl_->SetListed(is_listed); }
+std::optional<Admitted> Replica::Admit(Request&& request, Instant now) {
+  return impl_->admission().Admit(std::move(request), now);
+}
+std::optional<Admitted> Replica::TakeAdmitted(Instant now) {
+  return impl_->admission().TakeAdmitted(now);
+}
+Instant Replica::admission_deadline() const { return impl_->admission().deadline(); }
+void Replica::Submit(Admitted&& admitted, Instant now) {
+  if (auto* const forwarded = std::get_if<ForwardedCommand>(&admitted.what_)) {
+    impl_->ResumeForwarded(std::move(*forwarded), now);
+  } else if (Request& request = std::get<Request>(admitted.what_); admitted.refusal_) {
+    impl_->Refuse(request.id, *std::move(admitted.refusal_), now);
+  } else {
+    impl_->Start(std::move(request), admitted.has_started_, now);
+  }
+}
+std::optional<MemoryHold> Replica::Deliver(const Reply& reply, std::uint64_t bytes) {
+  return impl_->admission().Deliver(reply, bytes);
+}
+void Replica::GiveUpWaiting(const std::function<bool(RequestId, bool)>& gives_up, Instant now) {
+  impl_->admission().GiveUpWaiting(gives_up, impl_->MayBeStuck(), now);
+}
+void Replica::VisitWaiting(const std::function<void(RequestId, WaitReason)>& visit) const {
+  impl_->admission().VisitWaiting(visit);
+}
 void Replica::Persisted(WriteId id, Instant now) { impl_->Persisted(id, now); }
 void Replica::CheckpointStored(CheckpointId id, Instant now) { impl_->CheckpointStored(id, now); }
 void Replica::SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now) {
@@ -299,9 +309,9 @@ bool Replica::MayBeStuck(RequestId id) const { return impl_->MayBeStuck(id); }
 void Replica::VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const {
   impl_->VisitPending(visit);
 }
-void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
-bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
-bool Replica::has_starved_read() const { return impl_->has_starved_read(); }
+void Replica::ResponseTaken(RequestId id) { impl_->admission().reservations().Release(id); }
+bool Replica::awaits_taken_responses() const { return impl_->admission().awaits_taken_responses(); }
+bool Replica::has_starved_read() const { return impl_->admission().has_starved_read(); }
 bool Replica::has_starved_watch() const { return impl_->has_starved_watch(); }
 bool Replica::is_applying() const { return impl_->is_applying(); }
 bool Replica::may_require_auth() const { return impl_->MayRequireAuth(); }

@@ -60,7 +60,7 @@ struct AwaitsRead {
   ClusterTime lease_expiry = {};  // of `read.lease`, by the leader's renewals in memory
 };
 
-// A command is being forwarded to the leader, or is held before it is proposed.
+// A command is being forwarded to the leader, or has returned to the queue of admission.
 struct AwaitsLeader {};
 
 // The request completes when the leadership transfer succeeds or fails.
@@ -203,35 +203,6 @@ class ProposedCommands {
   std::map<Key, Proposed> positions_;
   // In log order. An overwritten entry stays here until its index is applied.
   std::deque<std::pair<Index, Key>> keys_;
-};
-
-// Queues commands until the cluster version is applied here, a leadership transfer ends, earlier commands commit, or
-// checkpoints catch up with the applied state, whose unwritten changes take memory. Without the cluster version, a new
-// or restarted member would refuse or degrade commands that its cluster supports.
-class HeldCommands {
- public:
-  // Accepts the request, so that its deadline and the limit of pending requests apply.
-  void Hold(Request request, Requests& requests) {
-    // Frees expired requests once they are at least half of the queue.
-    if (held_.size() >= 2 * requests.size()) {
-      std::erase_if(held_, [&](const Request& each) { return !requests.IsPending(each.id); });
-    }
-    requests.Accept(request.id, request.deadline, AwaitsLeader{});
-    held_.push_back(std::move(request));
-  }
-
-  // Withdraws and returns the requests that have not expired, in order of arrival.
-  std::vector<Request> Release(Requests& requests) {
-    std::erase_if(held_, [&](const Request& each) { return !requests.Withdraw(each.id); });
-    return std::exchange(held_, {});
-  }
-
-  bool empty() const { return held_.empty(); }
-
-  std::size_t size() const { return held_.size(); }
-
- private:
-  std::vector<Request> held_;
 };
 
 }  // namespace lockstep

@@ -125,12 +125,13 @@ struct WaitingReads::Running {
 };
 
 WaitingReads::WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-                           const kv::Work::Limits& limits, Reservations budget, ValueLoads* loads,
+                           const kv::Work::Limits& limits, Admission* admission, ValueLoads* loads,
                            const RenewalTable* renewals)
     : response_bytes_max_(response_bytes_max),
       read_and_index_bytes_max_(read_and_index_bytes_max),
       limits_(limits),
-      budget_(std::move(budget)),
+      admission_(*admission),
+      budget_(admission->reservations()),
       loads_(loads),
       renewals_(renewals),
       short_slice_(limits.slice),
@@ -336,7 +337,11 @@ void WaitingReads::PrefetchConfirmed(const kv::Machine& machine, Requests& reque
   machine.store().history().PrefetchGets(hashes);
 }
 
-void WaitingReads::ServeReady(const kv::Machine& machine, ClusterTime now, Requests& requests) {
+void WaitingReads::ServeReady(const kv::Machine& machine, Index appliable, ClusterTime now,
+                              Requests& requests) {
+  if (blocking_ != 0) {
+    restart_after_ = appliable;
+  }
   if (!machine.is_applying() && !between_entries_.empty()) {
     ready_.insert(ready_.begin(), between_entries_.begin(), between_entries_.end());
     between_entries_.clear();
@@ -350,6 +355,9 @@ void WaitingReads::ServeReady(const kv::Machine& machine, ClusterTime now, Reque
     if (!ready_.empty()) {
       id = ready_.front();
       ready_.pop_front();
+    } else if (!restarts_.empty() && MayRestart(machine)) {
+      id = restarts_.front();
+      restarts_.pop_front();
     } else if (const std::optional<RequestId> admitted = budget_.Next(is_pending)) {
       id = *admitted;
     } else if (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index()) {
@@ -380,7 +388,8 @@ bool WaitingReads::HasWork(const kv::Machine& machine) const {
   // After a full slice, or a long read that has released its memory, a read may be admitted.
   const bool may_admit = budget_.has_waiting() &&
                          (short_slice_.left() == 0 || long_slice_.left() < long_slice_.units());
-  return !ready_.empty() || !long_.empty() || may_admit ||
+  const bool may_restart = !restarts_.empty() && MayRestart(machine);
+  return !ready_.empty() || !long_.empty() || may_admit || may_restart ||
          (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index());
 }
 
@@ -437,7 +446,10 @@ std::unique_ptr<WaitingReads::Running> WaitingReads::TakeRunning(RequestId id) {
   if (found.empty()) {
     return nullptr;
   }
-  without_history_ -= found.mapped()->oldest ? 0U : 1U;
+  if (!found.mapped()->oldest) {
+    --without_history_;
+    blocking_ -= found.mapped()->blocks_apply ? 1U : 0U;
+  }
   return std::move(found.mapped());
 }
 
@@ -458,6 +470,10 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->work.Resume(limits_.slice);
   } else {
     const std::optional<Revision> oldest = OldestNeeded(awaited->read, machine);
+    if (!oldest && awaited->was_preempted && !MayRestart(machine)) {
+      restarts_.push_back(id);
+      return;
+    }
     if (machine.is_unloaded() || (!oldest && machine.is_applying())) {
       between_entries_.push_back(id);
       return;
@@ -523,7 +539,7 @@ bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const Runnin
            requests);
     return false;
   }
-  return budget_.Admit(id, LaneOf(awaited), memory);
+  return admission_.ReserveResponse(id, LaneOf(awaited), memory);
 }
 
 bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& running,
@@ -567,7 +583,10 @@ void WaitingReads::FinishOrQueue(RequestId id, const AwaitsRead& awaited,
       queue.insert(queue.begin() + static_cast<std::ptrdiff_t>(std::min(turn, queue.size())), id);
     }
     requests.ExtendDeadline(id, awaited.running_deadline);
-    without_history_ += running->oldest ? 0U : 1U;
+    if (!running->oldest) {
+      ++without_history_;
+      blocking_ += running->blocks_apply ? 1U : 0U;
+    }
     running_.emplace(id, std::move(running));
   } else if (const std::optional<Reason> error = running->task.Take()) {
     Finish(id, kv::CommandResult(*error), requests);

@@ -2,7 +2,8 @@
 //
 // A read of keys sees the revision at which it starts, however long it takes, and entries are applied meanwhile. An
 // entry that removes data that a read needs preempts the read: a compaction past its revision, or any entry if the data
-// is not versioned. The read then restarts, and the next such entry waits for it.
+// is not versioned. The read then restarts, and the next such entry waits for it. Reads of unversioned data restart one at a
+// time, and the entries that have waited for one are applied before the next.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
@@ -16,7 +17,7 @@
 #include <set>
 #include <vector>
 
-#include "core/admission/reservations.h"
+#include "core/admission/admission.h"
 #include "core/kv/machine/machine.h"
 #include "core/leases/renewal_table.h"
 #include "core/raft/node.h"
@@ -30,9 +31,9 @@ namespace lockstep {
 class WaitingReads {
  public:
   // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` caps the memory of a
-  // very large read plus that of the key index; 0 means unlimited. `loads` and `renewals` must outlive this.
+  // very large read plus that of the key index; 0 means unlimited. The pointees must outlive this.
   WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
-               const kv::Work::Limits& limits, Reservations budget, ValueLoads* loads,
+               const kv::Work::Limits& limits, Admission* admission, ValueLoads* loads,
                const RenewalTable* renewals);
   WaitingReads(const WaitingReads&) = delete;
   WaitingReads& operator=(const WaitingReads&) = delete;
@@ -68,8 +69,9 @@ class WaitingReads {
   void RetryLeaderless(raft::Node& node, const Requests& requests);
   bool MustRetryLeaderless(const raft::Node& node) const;
 
-  // Serves the reads whose index is applied. `now` is the estimated cluster time.
-  void ServeReady(const kv::Machine& machine, ClusterTime now, Requests& requests);
+  // Serves the reads whose index is applied. `appliable` is the last entry that could be. `now` is the estimated
+  // cluster time.
+  void ServeReady(const kv::Machine& machine, Index appliable, ClusterTime now, Requests& requests);
   // Returns true if ServeReady() would make progress in the next slice.
   bool HasWork(const kv::Machine& machine) const;
   // Starts the next slices, and returns the work done in the last ones.
@@ -86,12 +88,10 @@ class WaitingReads {
 
   // Records that some of the read's values were loaded. ServeReady() must follow.
   void ValuesRead(RequestId id, const Requests& requests);
-  void ResponseTaken(RequestId id) { budget_.Release(id); }
-  const Reservations& budget() const { return budget_; }
 
   std::size_t size() const {
     return confirmed_.size() + leaderless_.size() + resumed_.size() + running_.size() +
-           ready_.size() + between_entries_.size() + writes_.size();
+           ready_.size() + between_entries_.size() + restarts_.size() + writes_.size();
   }
 
  private:
@@ -101,6 +101,11 @@ class WaitingReads {
 
   struct Running;
 
+  // Whether a preempted read of unversioned data may restart.
+  bool MayRestart(const kv::Machine& machine) const {
+    return blocking_ == 0 && machine.applied_index() >= restart_after_ && !machine.is_applying() &&
+           !machine.is_unloaded();
+  }
   void LostLeader(RequestId id, NodeId leader, Requests& requests);
   // Starts or resumes the read, and responds unless it pauses.
   void Serve(RequestId id, const kv::Machine& machine, ClusterTime now, Requests& requests,
@@ -121,7 +126,8 @@ class WaitingReads {
   std::uint64_t response_bytes_max_;
   std::uint64_t read_and_index_bytes_max_;
   kv::Work::Limits limits_;
-  Reservations budget_;
+  Admission& admission_;
+  Reservations& budget_;
   ValueLoads* loads_;
   const RenewalTable* renewals_;
   // Long reads have a slice of their own, so that they do not delay short ones.
@@ -129,7 +135,10 @@ class WaitingReads {
   Slice long_slice_;
   std::map<RequestId, std::unique_ptr<Running>> running_;  // started, and paused
   std::size_t without_history_ = 0;                        // running reads that any entry preempts
-  std::deque<RequestId> ready_;                            // have their values, or must restart
+  std::size_t blocking_ = 0;  // those of them that were preempted before, so that entries wait
+  std::deque<RequestId> restarts_;  // wait for MayRestart()
+  Index restart_after_;             // the last entry that has waited for such a read
+  std::deque<RequestId> ready_;     // have their values, or must restart
   // Reads that have used up a slice, by client; none is empty. Clients take turns.
   std::map<std::uint64_t, std::deque<RequestId>> long_;
   std::uint64_t last_client_ = 0;

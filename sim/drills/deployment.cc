@@ -263,7 +263,7 @@ void Deployment::AwaitLeadership(Property property, const SimNode& node) {
 }
 
 std::vector<server::ReplyResult> Deployment::ExecuteAll(const SimNode& node,
-                                                        std::vector<server::RequestBody> requests) {
+                                                        std::vector<RequestBody> requests) {
   // After a violation, the callbacks outlive this call.
   const auto replies = std::make_shared<std::map<std::size_t, server::ReplyResult>>();
   for (std::size_t i = 0; i < requests.size(); ++i) {

@@ -99,8 +99,8 @@ class Deployment : protected NodeListener {
   // These bypass the services, and have a member's permissions. REQUIRES: node.running().
   // Submits all requests concurrently, and returns their results in order.
   std::vector<server::ReplyResult> ExecuteAll(const SimNode& node,
-                                              std::vector<server::RequestBody> requests);
-  server::ReplyResult Execute(const SimNode& node, server::RequestBody request) {
+                                              std::vector<RequestBody> requests);
+  server::ReplyResult Execute(const SimNode& node, RequestBody request) {
     return ExecuteAll(node, {std::move(request)}).front();
   }
   // Returns the revision of the put, or 0 if it was not acknowledged.

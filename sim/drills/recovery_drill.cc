@@ -421,7 +421,7 @@ class RecoveryDrill : public OfflineDrill {
            ", but must return an ID above ", judge_.canonical().last_index(),
            ", the highest that the old cluster can have used");
     }
-    const std::vector<server::RequestBody> in_flight = CommandsInFlight();
+    const std::vector<RequestBody> in_flight = CommandsInFlight();
     const std::vector<server::ReplyResult> responses = cluster.ExecuteAll(node, in_flight);
     for (std::size_t i = 0; i < responses.size(); ++i) {
       if (const auto* error = CommandResultAs<Reason>(responses[i]);
@@ -449,8 +449,8 @@ class RecoveryDrill : public OfflineDrill {
 
   // Returns the commands that clients may still retry in their old sessions: recently committed ones, which this node
   // may lack, and for each session one that the old cluster never received.
-  std::vector<server::RequestBody> CommandsInFlight() const {
-    std::vector<server::RequestBody> commands;
+  std::vector<RequestBody> CommandsInFlight() const {
+    std::vector<RequestBody> commands;
     std::set<SessionId> sessions;
     for (const kv::SessionRow& session : old_contents_.sessions) {
       sessions.insert(session.id);

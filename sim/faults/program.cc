@@ -15,7 +15,7 @@ namespace lockstep::sim {
 namespace {
 
 // Has no effect without a leader.
-void SubmitToLeader(const ActiveFault& active, server::RequestBody body) {
+void SubmitToLeader(const ActiveFault& active, RequestBody body) {
   if (const NodeId id = LeaderOf(active.targets.nodes); id != NodeId()) {
     const server::ServiceContext& leader = active.targets.nodes[id.value - 1]->services().context();
     leader.dispatcher->SubmitAsMember(std::move(body), leader.Now() + Seconds(1));

@@ -1,9 +1,11 @@
 #include "sim/load/contests.h"
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -51,6 +53,50 @@ void RaceGreedyClients(const Contest& contest, const char* what, const char* met
                                              " took ", wait.ns / 1'000'000, " ms, while ", calls,
                                              " of two other clients took ", total.ns / 1'000'000));
   }
+}
+
+// Returns a put of little size and much work: it first compares all keys of the prefix `times` times.
+pb::TxnRequest HeavyPutRequest(const std::string& prefix, int times) {
+  pb::TxnRequest request;
+  while (request.compare_size() < times) {
+    pb::Compare& compare = *SetPrefix(prefix, request.add_compare());
+    compare.set_result(pb::Compare::GREATER);
+    compare.set_version(0);
+  }
+  request.add_success()->mutable_request_put()->set_key(absl::StrCat(kVisitPrefix, "heavy"));
+  return request;
+}
+
+// A keep-alive takes a few steps of its member and of the leader, but does not wait for an unrelated entry.
+void RenewBesideHeavyWrite(const Contest& contest, Duration slice) {
+  LoadClient client = contest.connect(false);
+  Process& process = client.process();
+  pb::LeaseGrantRequest grant;
+  grant.set_ttl(60);
+  pb::LeaseGrantResponse lease;
+  client.Call("Lease/LeaseGrant", grant, &lease);
+  pb::LeaseKeepAliveRequest renewal;
+  renewal.set_id(lease.id());
+
+  const Instant began = process.Now();
+  const auto write = contest.connect(false).Open("KV/Txn", HeavyPutRequest(contest.prefix, 64));
+  Duration longest;
+  while (!write->Read(process.Now() + slice) && !write->status()) {
+    const Instant sent = process.Now();
+    pb::LeaseKeepAliveResponse response;
+    client.Read(*client.Open("Lease/LeaseKeepAlive", renewal), &response);
+    longest = std::max(longest, process.Now() - sent);
+  }
+  const Duration total = process.Now() - began;
+  if (longest > total / 2 + slice * 8 + Network::kPerfectDelayMax * 8) {
+    throw Violation(
+        "fairness",
+        absl::StrCat("at ", client.address(), ", a keep-alive took ", longest.ns / 1'000'000,
+                     " ms beside an unrelated write that took ", total.ns / 1'000'000));
+  }
+  pb::LeaseRevokeRequest revoke;
+  revoke.set_id(lease.id());
+  client.Call("Lease/LeaseRevoke", revoke);
 }
 
 ContestCalls OpenPausedCalls(const Contest& contest, const char* method,
@@ -118,6 +164,10 @@ void CompeteWithGreedyClients(const Contest& contest) {
   pb::RangeRequest get;
   get.set_key(contest.prefix);
   RaceGreedyClients(contest, "get", "KV/Range", get, 96);
+  RaceGreedyClients(contest, "heavy put", "KV/Txn", HeavyPutRequest(contest.prefix, 8), 24);
+  if (slice > Duration()) {
+    RenewBesideHeavyWrite(contest, slice);
+  }
 }
 
 void CompeteWithPausedClients(const Contest& contest) {

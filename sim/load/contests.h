@@ -18,7 +18,8 @@ struct Contest {
   std::function<LoadClient(bool is_paused)> connect;
 };
 
-// For each kind of request, two clients send many at once. Single ones of other clients must not wait for them all.
+// For each kind of request, two clients send many at once. Single ones of other clients must not wait for them all,
+// nor a keep-alive for one long write.
 void CompeteWithGreedyClients(const Contest& contest);
 // For each kind of response, paused clients take the memory and stay. Another client must get its own. Deletes the keys.
 void CompeteWithPausedClients(const Contest& contest);

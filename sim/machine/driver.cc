@@ -39,6 +39,12 @@ Request Decoded(Request request) {
   return request;
 }
 
+// For listeners, a request arrives when it first starts. Returns null for any other input.
+const Request* NewRequestIn(const server::ReplicaLoop::ReplicaInput& input) {
+  const auto* const admitted = std::get_if<Admitted>(&input);
+  return admitted == nullptr || admitted->has_started() ? nullptr : admitted->request();
+}
+
 // Machines share no memory, so the bytes of a message must leave the heap of its sender, and enter that of its receiver.
 void CopyPayloads(raft::Message& message) {
   message = raft::Message(message);
@@ -185,12 +191,14 @@ void SimDriver::Feed(ReplicaInput& input) {
   }
   BeforeFeeding(input);
   const bool was_applying = replica().is_applying();
+  const Request* const request = NewRequestIn(input);
+  const RequestId id = request == nullptr ? RequestId() : request->id;
   ReplicaLoop::Feed(input);
   const auto* const message = std::get_if<raft::Message>(&input);
   if (message != nullptr) {
     listeners_.Notify(NodeListener::kMessageHandled, &NodeListener::MessageHandled, *message);
-  } else if (const auto* request = std::get_if<Request>(&input)) {
-    listeners_.Notify(NodeListener::kRequestHandled, &NodeListener::RequestHandled, request->id);
+  } else if (request != nullptr) {
+    listeners_.Notify(NodeListener::kRequestHandled, &NodeListener::RequestHandled, id);
   } else if (const auto* lost = std::get_if<LostMessages>(&input)) {
     listeners_.Notify(&NodeListener::LossReported, lost->peer);
   } else if (const auto* refused = std::get_if<RefusedConnection>(&input)) {
@@ -216,7 +224,8 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
   } else if (const auto* persisted = std::get_if<Persisted>(&input)) {
     --log_reports_in_flight_;
     listeners_.Notify(&NodeListener::LogReported, persisted->id);
-  } else if (const auto* request = std::get_if<Request>(&input)) {
+  } else if (const Request* const request = NewRequestIn(input)) {
+    has_request_waited_ = std::get<Admitted>(input).waited_for() != WaitReason::kNone;
     const HeapScope unmeasured(nullptr);
     listeners_.Notify(NodeListener::kRequestArrives, &NodeListener::RequestArrives,
                       Decoded(*request));

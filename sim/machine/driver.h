@@ -41,7 +41,6 @@ class SimDriver final : public server::ReplicaLoop {
   void ClockSteppedBack() { clock_stepped_back_ = true; }
 
   Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }
-  using Dispatcher::unread_large_reads;  // undelivered responses to large reads
   // Whether a log write is in progress, or not yet reported to the replica.
   bool stores_log() const { return !log_group_.empty() || log_reports_in_flight_ > 0; }
   std::size_t loads_in_flight() const { return loads_in_flight_; }
@@ -53,6 +52,8 @@ class SimDriver final : public server::ReplicaLoop {
   bool has_pending_effects() const { return has_pending_effects_; }
   Role role_before() const { return role_before_; }
   Index commit_before() const { return commit_before_; }
+  // Whether the request that arrives at the replica has waited for admission.
+  bool has_request_waited() const { return has_request_waited_; }
   // Whether the replica would serve a read from its lease now. False if it cannot know that its clock has stepped back.
   bool HoldsLease() const;
 
@@ -111,6 +112,7 @@ class SimDriver final : public server::ReplicaLoop {
   bool is_working_ = false;  // the CPU time of the last step has not elapsed
   bool is_stopped_ = false;
   bool is_batch_ = false;  // several inputs may share their effects
+  bool has_request_waited_ = false;
   bool has_pending_effects_ = false;
   Role role_before_ = Role::kFollower;
   Index commit_before_;

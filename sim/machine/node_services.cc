@@ -63,6 +63,12 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
     thresholds.streamed_range_bytes = ReplicaConfigOf(settings, NodeId{1}).exclusive_read_bytes;
     thresholds.cached_tokens_max = 2;  // a cache that is still filling looks like a leak
   }
+  if (settings.contests == 1) {  // so that a few hundred keys make a write heavy
+    limits.admission.work_max = 1024;
+  }
+  if (settings.tiny_thresholds == 2 && random.Child(3).Chance(1, 2)) {
+    limits.admission.work_max = 16;
+  }
   if (settings.tiny_thresholds == 0) {
     return limits;
   }

@@ -5,7 +5,7 @@ core_test_src = files(
   'raft/raft_paper_test.cc', 'raft/raft_replication_test.cc', 'raft/slow_link_test.cc',
   'raft/snapshot_receiver_test.cc', 'raft/snapshot_window_test.cc', 'raft/window_test.cc',
   'replica/digest_watch_test.cc', 'replica/forwarding_test.cc', 'replica/keep_alive_test.cc', 'replica/lease_test.cc',
-  'replica/index_limit_test.cc', 'replica/memory_limit_test.cc', 'replica/reservations_test.cc', 'replica/replica_disks_test.cc', 'replica/replica_restart_test.cc',
+  'replica/index_limit_test.cc', 'replica/memory_limit_test.cc', 'replica/replica_disks_test.cc', 'replica/replica_restart_test.cc',
   'replica/replica_test.cc', 'replica/requests_test.cc', 'replica/retention_test.cc', 'raft/spilled_log_test.cc',
   'replica/shortfall_test.cc', 'replica/slices_test.cc', 'replica/watch_permissions_test.cc',
   'replica/slow_checkpoint_test.cc', 'replica/value_loads_test.cc', 'replica/waiting_for_leader_test.cc',
@@ -30,3 +30,5 @@ micro_benchmarks += executable('core_kv_benchmark', files('kv/benchmark.cc'),
 micro_benchmarks += executable('core_replica_benchmark', files('replica/replica_benchmark.cc'),
   build_by_default : false,
   dependencies : [core_dep, dependency('benchmark')])
+
+subdir('admission')

@@ -1,6 +1,5 @@
 # The tests that also run under sanitizers, in one program (tests/main.cc). 'driver' needs no gRPC.
-shell_tests = {'driver' : ['shell/deferred_wakes_test.cc', 'shell/driver_test.cc', 'node/request_scheduler_test.cc',
-  'shell/write_back_test.cc']}
+shell_tests = {'driver' : ['shell/deferred_wakes_test.cc', 'shell/driver_test.cc', 'shell/write_back_test.cc']}
 shell_test_src = files('shell/driver_harness.cc')
 shell_test_deps = [server_driver_dep, gtest_main_dep]
 if with_grpc

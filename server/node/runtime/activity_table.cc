@@ -274,6 +274,7 @@ void ActivityTable::Describe(Instant now, v1::ActivityResponse* response) {
     row.set_operation(kRequestKindNames[static_cast<std::size_t>(request.kind)]);
     row.set_prefix(request.key);
     AddRequest(request, /*is_slow=*/true, row);
+    added.set_waited_for(request.waited_for == WaitReason::kNone ? "" : Name(request.waited_for));
     added.set_age_ns((now - request.since).ns);
     for (std::size_t i = 0; i < kPhaseNames.size(); ++i) {
       v1::SlowRequest::Phase& phase = *added.add_phases();

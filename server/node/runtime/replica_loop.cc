@@ -27,14 +27,23 @@ ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
                          net::Environment* environment, Duration poll_interval)
     : Dispatcher(limits, environment, &replica.memory()),
       poll_interval_(poll_interval),
-      replica_(std::move(replica)) {}
+      replica_(std::move(replica)),
+      calls_(limits.slow_request, &inbox_limits(), &large_responses()),
+      controls_(environment) {
+  replica_.SetCapacity({.pending_requests_max = limits.pending_requests_max,
+                        .log_bytes_max = limits.uncommitted_bytes_max,
+                        .response_bytes_max = limits.response_bytes_max,
+                        .large_response_bytes = limits.large_response_bytes,
+                        .work_max = limits.work_max});
+}
 
 void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
-  SamplePhases(replica_, LocalTime());
-  if (std::vector<RequestId> consumed = TakeConsumedReads(); !consumed.empty()) {
+  replica_.SetListed(is_listed());
+  calls_.SamplePhases(replica_, LocalTime());
+  if (std::vector<RequestId> consumed = calls_.TakeConsumedReads(); !consumed.empty()) {
     Step(LargeReadsConsumed{std::move(consumed)});
   }
-  for (const RequestId id : TakeCanceled(replica_, LocalTime())) {
+  for (const RequestId id : calls_.TakeCanceled(replica_, LocalTime())) {
     Step(CanceledRequest{id});
   }
   std::size_t in_batch = 0;
@@ -47,16 +56,17 @@ void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
   }
   TickAndFlush();
   StartWaitingRequests();
-  ContinueInspections(replica_);
-  if (defragmenter().BeginStep(LocalTime())) {
+  controls_.ContinueInspections(replica_);
+  if (controls_.defragmenter().BeginStep(LocalTime())) {
     QueueStateJob(storage::DefragmentStep());
   }
   ContinueDrain();
 }
 
 Instant ReplicaLoop::deadline() const {
-  return std::min({replica_deadline_, next_poll_, next_cancellation(), next_inspection(),
-                   defragmenter().next_step(), drain_ ? drain_->deadline() : Instant::Never()});
+  return std::min({replica_deadline_, next_poll_, calls_.next_cancellation(),
+                   controls_.next_inspection(), controls_.defragmenter().next_step(),
+                   drain_ ? drain_->deadline() : Instant::Never()});
 }
 
 void ReplicaLoop::TickAndFlush() {
@@ -67,20 +77,30 @@ void ReplicaLoop::TickAndFlush() {
 }
 
 void ReplicaLoop::StartWaitingRequests() {
-  std::vector<Request> started;
-  if (has_waiting_requests()) {
-    started = TakeWaiting(LocalTime(), kInputsPerBatch);
-    for (Request& request : started) {
-      Step(std::move(request));
+  std::size_t started = 0;
+  for (; started < kInputsPerBatch; ++started) {
+    const Instant now = LocalTime();
+    std::optional<Admitted> next = replica_.TakeAdmitted(now);
+    if (!next) {
+      break;
     }
-    Flush();
+    Start(*std::move(next), now);
   }
-  next_poll_ = Instant::Never();
-  if (has_waiting_requests() && !started.empty()) {
-    next_poll_ = LocalTime();  // more may fit, but the inbox comes first
-  } else if (has_waiting_requests() || replica_.awaits_taken_responses()) {
-    next_poll_ = LocalTime() + poll_interval_;
+  Flush();
+  PublishWaits(replica_);
+  if (started != 0) {
+    next_poll_ = LocalTime();  // their replies may let more start, but the inbox comes first
+  } else {
+    next_poll_ =
+        std::min(replica_.admission_deadline(),
+                 awaits_taken_responses() ? LocalTime() + poll_interval_ : Instant::Never());
   }
+}
+
+void ReplicaLoop::Start(Admitted&& admitted, Instant now) {
+  calls_.Start(admitted, now);
+  ReplicaInput input(std::move(admitted));
+  Feed(input);
 }
 
 void ReplicaLoop::ContinueDrain() {
@@ -88,12 +108,12 @@ void ReplicaLoop::ContinueDrain() {
     return;
   }
   const Instant now = LocalTime();
-  if (drain_->TakeCheckpointRequest(now, has_requests_in_flight())) {
+  if (drain_->TakeCheckpointRequest(now, !calls_.empty())) {
     Step(CheckpointRequest());
     Flush();
   }
   // A deferred checkpoint is a write to state.db that begins once the current entry is applied, so wait for it too.
-  has_drained_ = drain_->IsOver(now, has_requests_in_flight(),
+  has_drained_ = drain_->IsOver(now, !calls_.empty(),
                                 state_writes_in_flight_ != 0 || replica_.defers_checkpoint());
 }
 
@@ -105,9 +125,16 @@ void ReplicaLoop::Reject(Input& input) {
   }
 }
 
+void ReplicaLoop::AbandonInFlight() {
+  controls_.Abandon();
+  calls_.Abandon();
+}
+
 void ReplicaLoop::Handle(ClientRequest& request) {
-  if (std::optional<Request> started = Accept(std::move(request), replica_)) {
-    Step(*std::move(started));
+  const Instant now = LocalTime();
+  if (std::optional<Admitted> admitted =
+          replica_.Admit(calls_.Add(std::move(request), replica_, now), now)) {
+    Start(*std::move(admitted), now);
   }
 }
 
@@ -116,23 +143,23 @@ void ReplicaLoop::Handle(Control& control) {
                           const Status status = replica_.GetStatus(LocalTime());
                           query.done(&status);
                         },
-                        [this](Inspection& inspection) { Accept(std::move(inspection)); },
+                        [this](Inspection& inspection) { controls_.Add(std::move(inspection)); },
                         [this](CheckpointQuery& query) {
-                          Accept(std::move(query), replica_);
+                          controls_.Add(std::move(query), replica_);
                           Step(CheckpointRequest());
                         },
                         [this](DefragmentQuery& query) {
-                          defragmenter().Add(std::move(query));
+                          controls_.defragmenter().Add(std::move(query));
                           Step(LogErasure());
                         },
                         [this](WatchInput& watch) {
-                          Accept(watch);
+                          controls_.Add(watch);
                           Step(std::move(watch));
                         },
                         [this](WatchBytesConsumed& consumed) { Step(consumed); },
                         [this](const Corruption& found) { Fail(found.error); },
                         [this](EndedWatch& ended) {
-                          Accept(ended);
+                          controls_.Add(ended);
                           Step(ended);
                         }},
              control);
@@ -150,7 +177,7 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
           [&](const Persisted& persisted) { replica_.Persisted(persisted.id, now); },
           [&](storage::StateResult& result) {
             if (const auto* step = std::get_if<storage::DefragmentResult>(&result)) {
-              defragmenter().EndStep(*step, now);
+              controls_.defragmenter().EndStep(*step, now);
               return;
             }
             const bool is_write_result = std::holds_alternative<CheckpointId>(result) ||
@@ -164,7 +191,7 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
             Publish(space);
             replica_.DiskHas(space, now);
           },
-          [&](Request& request) { replica_.Submit(std::move(request), now); },
+          [&](Admitted& admitted) { replica_.Submit(std::move(admitted), now); },
           [&](const CanceledRequest& canceled) { replica_.Cancel(canceled.id, now); },
           [&](const LargeReadsConsumed& consumed) {
             for (const RequestId id : consumed.ids) {
@@ -191,7 +218,8 @@ void ReplicaLoop::Flush() {
 
 void ReplicaLoop::CarryOut(Effects& effects) {
   Publish(replica_);  // copies the term, revision and other status for other threads to read
-  CompleteCheckpointQueries(replica_, LocalTime());
+  calls_.UpdateContention(replica_);
+  controls_.CompleteCheckpointQueries(replica_, LocalTime());
   if (effects.write) {
     SaveLog(*std::move(effects.write));
   }
@@ -234,9 +262,11 @@ void ReplicaLoop::SignalChanges(const Effects& effects) {
 void ReplicaLoop::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) {
   const Instant now = LocalTime();
   for (Reply& reply : replies) {
-    Respond(std::move(reply), now);
+    calls_.Respond(std::move(reply), replica_, withholds_keys(), now);
   }
-  Notify(std::move(events));
+  if (!withholds_keys()) {  // or else the access guard is about to end the streams
+    controls_.Notify(std::move(events));
+  }
 }
 
 }  // namespace lockstep::server

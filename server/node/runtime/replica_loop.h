@@ -13,7 +13,9 @@
 #include "absl/status/status.h"
 #include "core/replica.h"
 #include "net/environment.h"
+#include "server/node/runtime/control_requests.h"
 #include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/pending_calls.h"
 #include "server/node/runtime/shutdown.h"
 #include "storage/state/state_jobs.h"
 
@@ -44,7 +46,7 @@ class ReplicaLoop : public Dispatcher {
   // Each alternative maps to one method of Replica.
 
   using ReplicaInput = std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
-                                    storage::StateResult, ValuesLoaded, DiskSpace, Request,
+                                    storage::StateResult, ValuesLoaded, DiskSpace, Admitted,
                                     CanceledRequest, LargeReadsConsumed, WatchInput,
                                     WatchBytesConsumed, EndedWatch, CheckpointRequest, LogErasure>;
   // An item in the core thread's inbox. A Control is a status or checkpoint query, watch input or corruption report.
@@ -53,6 +55,8 @@ class ReplicaLoop : public Dispatcher {
   const Replica& replica() const { return replica_; }
   // Returns when the replica needs a Tick, as of its last effects.
   Instant replica_deadline() const { return replica_deadline_; }
+  // The large responses that the replica still counts.
+  std::size_t unread_large_reads() const { return calls_.unread_large_reads(); }
 
  protected:
   // A client that reads a response does not wake the loop, so it polls at `poll_interval` while requests wait.
@@ -71,6 +75,8 @@ class ReplicaLoop : public Dispatcher {
 
   // Fails an input that will never be handled.
   void Reject(Input& input);
+  // Fails all pending requests and control requests, once the replica has stopped.
+  void AbandonInFlight();
 
   // ---- The simulator overrides these two, to show each step to its invariant checks.
 
@@ -103,6 +109,7 @@ class ReplicaLoop : public Dispatcher {
   void Handle(const Drain& drain) { drain_ = drain; }
   void Handle(ReplicaInput& input) { Feed(input); }
   void Step(ReplicaInput input) { Feed(input); }
+  void Start(Admitted&& admitted, Instant now);
   void TickAndFlush();
   void StartWaitingRequests();
   void ContinueDrain();
@@ -121,6 +128,8 @@ class ReplicaLoop : public Dispatcher {
 
   const Duration poll_interval_;
   Replica replica_;
+  PendingCalls calls_;
+  ControlRequests controls_;
   bool has_effects_ = true;  // a replica starts with some
   Instant replica_deadline_ = Instant::Never();
   Instant next_poll_ = Instant::Never();

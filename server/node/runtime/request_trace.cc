@@ -67,6 +67,18 @@ std::string_view LabelOf(const kv::KeyRange& keys) {
   return key.substr(0, shared + (ends_prefix ? 1 : 0));
 }
 
+// A weighted majority vote (Boyer and Moore), which needs no duration for each reason.
+void RequestRecord::SpendWaiting(WaitReason reason, Instant now) {
+  if (now > since && reason != WaitReason::kNone) {
+    wait_margin = reason == waited_for ? wait_margin + (now - since) : wait_margin - (now - since);
+    if (wait_margin < Duration()) {
+      wait_margin = Duration() - wait_margin;
+      waited_for = reason;
+    }
+  }
+  Spend(PhaseOf(reason), now);
+}
+
 Duration RequestRecord::duration() const {
   return std::accumulate(phases.begin(), phases.end(), Duration());
 }
@@ -110,6 +122,9 @@ void RequestTrace::Finish(Instant now) {
                                {"took_ms", duration()}};
   for (std::size_t i = 0; i < phases.size(); ++i) {
     fields.emplace_back(absl::StrCat(kPhaseNames[i], "_ms"), phases[i]);
+  }
+  if (waited_for != WaitReason::kNone) {
+    fields.emplace_back("waited_for", Name(waited_for));
   }
   node_.log->WriteLimited(LogLevel::kWarning, "slow-request", Seconds(1), "slow-request",
                           std::move(fields));

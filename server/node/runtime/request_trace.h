@@ -49,10 +49,15 @@ struct RequestRecord {
       spent = spent + (now - std::exchange(since, now));
     }
   }
+  // The same for a wait for admission.
+  void SpendWaiting(WaitReason reason, Instant now);
   Duration duration() const;
 
   Instant since = {};
   std::array<Duration, kPhaseNames.size()> phases = {};
+  // The reason of over half of its waiting, if there is one, and by how much that exceeds the others.
+  WaitReason waited_for = WaitReason::kNone;
+  Duration wait_margin = {};
   std::shared_ptr<const std::string> peer = {};  // as rpc::Call::peer
   std::string user = {};
   RequestKind kind = RequestKind::kOther;

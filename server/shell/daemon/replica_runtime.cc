@@ -106,8 +106,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
   directory_.SetTransport(&transport_);
   const AdmissionLimits limits{.queued_requests_max = settings_.queued_requests_max,
                                .queued_peer_bytes_max = settings_.queued_peer_bytes_max,
-                               .response_bytes_max = settings_.response_bytes_max,
                                .queued_request_bytes_max = settings_.queued_request_bytes_max,
+                               .response_bytes_max = settings_.response_bytes_max,
                                .pending_requests_max = settings_.core.limits.pending_requests_max,
                                .uncommitted_bytes_max = settings_.core.raft.uncommitted_bytes_max,
                                .paced_requests_max = AdmissionLimits().paced_requests_max +

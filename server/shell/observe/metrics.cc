@@ -451,6 +451,11 @@ void AddQueues(const NodeSample& sample, Scrape& scrape) {
   scrape.Count("lockstep_refused_requests_total",
                "Requests refused because a queue was full, or expired while queued.",
                queues.refused + queues.responses_refused);
+  for (std::size_t i = 0; i < queues.waited.size(); ++i) {
+    scrape.Count("lockstep_request_wait_seconds_total",
+                 "Time that requests have waited for admission or for memory.",
+                 ToSeconds(queues.waited[i]), {{"reason", kWaitReasonNames[i]}});
+  }
 }
 
 void AddMemory(const MemoryLedger& ledger, Scrape& scrape) {

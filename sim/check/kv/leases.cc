@@ -31,7 +31,7 @@ std::optional<kv::Command> CommandIn(const raft::Entry& entry) {
 }
 
 // A keep-alive that succeeds promises that the lease lives for its TTL from the request's arrival, whatever fails
-// afterwards. Its result is that of some committed state during the request, so a deposed leader renews nothing.
+// afterwards. Its TTL is that of some committed state during the request, so a deposed leader renews nothing.
 class PromiseChecker : public Checker {
  public:
   PromiseChecker(const CheckContext& context, Judge& judge) : Checker(context), recorder_(judge) {}
@@ -41,7 +41,8 @@ class PromiseChecker : public Checker {
   void RequestArrives(const SimNode& node, const Request& request) override {
     const auto* const read = std::get_if<Read>(&request.body);
     if (const auto* const renew = std::get_if<kv::RenewLease>(&request.body)) {
-      calls_[node.number()][request.id] = {renew->lease, node.now(), reference().last_index()};
+      calls_[node.number()][request.id] = {renew->lease, node.now(), reference().last_index(),
+                                           node.replica().machine().revision()};
     } else if (read != nullptr && read->lease && read->consistency == Consistency::kLinearizable &&
                promises_.contains(*read->lease) &&
                RaftOf(node).membership().membership.rules == judge_.committed_membership().rules) {
@@ -84,6 +85,8 @@ class PromiseChecker : public Checker {
     SimTime arrived;
     Index
         committed;  // at the arrival; in a promise, an entry after which the renewed lease existed
+    Revision applied =
+        {};  // by its node, at the arrival; the keep-alive need not wait for later revisions
   };
 
   // Whether the lease has existed after each of the entries from `first` to `last`.
@@ -103,9 +106,8 @@ class PromiseChecker : public Checker {
       if (renewed == nullptr && !lease.has_value()) {
         return;
       }
-      if (renewed != nullptr && lease.has_value() &&
-          *renewed ==
-              kv::LeaseRenewed{lease->time_to_live, reference().RevisionAt(call.committed)}) {
+      if (renewed != nullptr && lease.has_value() && renewed->time_to_live == lease->time_to_live &&
+          renewed->revision >= call.applied && renewed->revision <= reference().revision()) {
         Promise(call);
         return;
       }

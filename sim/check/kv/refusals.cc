@@ -162,14 +162,12 @@ class RefusalChecker : public Checker {
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     const Instant now = std::max(RaftOf(node).now(), node.LocalTime());
-    state_.pending.insert_or_assign(
-        request.id, Pending{.request = request,
-                            .arrival = ArrivalAt(node),
-                            .arrived = now,
-                            .is_invalid = IsInvalid(request, node.config().limits),
-                            .is_overloaded = state_.pending.size() >=
-                                                 node.config().limits.pending_requests_max ||
-                                             now >= request.deadline});
+    state_.pending.insert_or_assign(request.id,
+                                    Pending{.request = request,
+                                            .arrival = ArrivalAt(node),
+                                            .arrived = now,
+                                            .is_invalid = IsInvalid(request, node.config().limits),
+                                            .has_expired = now >= request.deadline});
   }
 
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
@@ -272,7 +270,7 @@ class RefusalChecker : public Checker {
     const auto& [reason, leader, text] = *refusal;
     const auto* read = std::get_if<Read>(&pending.request.body);
     const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
-    const bool has_wrong_leader = IsForAnotherMember(reason) &&
+    const bool has_wrong_leader = IsForAnotherMember(reason) && reason != Reason::kNoLeader &&
                                   state_.leader_changed < pending.arrival.step &&
                                   leader != RaftOf(node).leader();
     const bool lacks_memory =
@@ -309,7 +307,7 @@ class RefusalChecker : public Checker {
     Arrival arrival;
     Instant arrived;
     bool is_invalid = false;
-    bool is_overloaded = false;  // the queue was full, or the deadline had passed
+    bool has_expired = false;  // before it could start
   };
   struct State {
     std::map<RequestId, Pending> pending;
@@ -400,10 +398,12 @@ class RefusalChecker : public Checker {
                              (held(state_.followed) &&
                               raft.now() >= pending.arrived + raft.config().election_timeout)
                        : held(state_.followed);
+      case Reason::kQueueFull:
+      case Reason::kNoLeader:
+        return pending.has_expired;
       case Reason::kOverloaded:
-        return pending.is_overloaded || was_relayed(reason) ||
-               (command.has_value() && held(state_.transferred) &&
-                !pending.request.waits_for_leader);
+        return was_relayed(reason) || (command.has_value() && held(state_.transferred) &&
+                                       !pending.request.waits_for_leader);
       case Reason::kInvalid:
         return pending.is_invalid || administers ||
                MayConflict(pending.request, node.config().state_machine);

@@ -236,13 +236,20 @@ class SizeChecker : public Checker {
         is_idle && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
     const bool may_fill_log =
         held_forwards > 0 && ((uncommitted > 0 && IsLogFull(raft)) || MayFillIndex(node));
-    CheckBound(
-        node, "held forwarded commands", held_forwards,
-        raft.role() != Role::kLeader || (node.driver().storing_state() == nullptr && !may_fill_log)
-            ? 0
-            : std::max<std::uint64_t>(
-                  static_cast<std::uint64_t>(context_.settings.nodes) - 1,
-                  1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward)));
+    // Once the reason is gone, each starts in a step of its own.
+    if (held_forwards == 0 || node.driver().storing_state() != nullptr || may_fill_log) {
+      state_.forwards_explained = node.now();
+    }
+    const bool may_hold_forwards =
+        raft.role() == Role::kLeader &&
+        (node.now() <= state_.forwards_explained + raft.config().election_timeout ||
+         !context_.fault_free.HasLasted(node.now() - state_.forwards_explained, node.now()));
+    CheckBound(node, "held forwarded commands", held_forwards,
+               may_hold_forwards
+                   ? std::max<std::uint64_t>(
+                         static_cast<std::uint64_t>(context_.settings.nodes) - 1,
+                         1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward))
+                   : 0);
     if (is_idle && node.now() > state_.forwarded + rest) {
       CheckBound(node, "waiting keep-alives", lease_calls, 0);
     }
@@ -360,10 +367,11 @@ class SizeChecker : public Checker {
     SimTime started;
     SimTime busy;  // the last time that a request was pending
     Index checkpoint;
-    SimTime forwarded = {};        // the last time that a follower forwarded a request
-    Instant led = {};              // the last time as leader
-    Index highest = {};            // the highest index that the log has had
-    std::size_t requests_max = 0;  // the peak of pending requests
+    SimTime forwarded = {};           // the last time that a follower forwarded a request
+    Instant led = {};                 // the last time as leader
+    SimTime forwards_explained = {};  // when forwarded commands last had a reason to wait
+    Index highest = {};               // the highest index that the log has had
+    std::size_t requests_max = 0;     // the peak of pending requests
     std::set<WatchStreamId> watch_streams = {};
     Revision compacted = {};  // the last compaction that was checked
     Index match_before_input = {};
@@ -543,6 +551,10 @@ class SpinChecker : public Checker {
     const bool is_range = read != nullptr && read->range.has_value();
     // Requests other than ranges count as equal. One that a call has queued is no repetition.
     if (MatchCall(node) && !is_range) {
+      return;
+    }
+    // Clients that leave together give up all their waiting requests at once.
+    if (node.driver().has_request_waited() && request.deadline <= node.LocalTime()) {
       return;
     }
     const std::uint64_t repeats =

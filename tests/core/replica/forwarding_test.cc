@@ -112,13 +112,13 @@ TEST_F(ForwardingTest, ADuplicatedCommandIsProposedOnce) {
 
 TEST_F(ForwardingTest, AnEncodedCommandThatExceedsAnEntryIsRefused) {
   const RequestId id{1'000'000};
-  Replica& follower = replicas_.replica(follower_);
-  follower.Submit(
+  replicas_.Offer(
+      follower_,
       {.id = id,
        .body = kv::Transact(),
        .forwards = true,
        .encoded = kv::EncodeCommand(PutCommand("k", std::string(kv::kCommandBytesMax, 'v')))},
-      follower.node().now());
+      replicas_.now());
   replicas_.Run(Milliseconds(300));
   ASSERT_NE(replicas_.FindReply<Refusal>(id), nullptr);
   EXPECT_EQ(replicas_.FindReply<Refusal>(id)->reason, Reason::kInvalid);

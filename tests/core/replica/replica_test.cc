@@ -68,7 +68,8 @@ TEST(ReplicaTest, AFollowerWhoseClockWentBackDoesNotKnowHowOldItsDataIs) {
   const Read read = {{"k"}, Consistency::kBoundedStaleness, Seconds(60)};
   replicas.Call(follower, Read{{"k"}});
   ASSERT_EQ(std::get<ReadResult>(replicas.Call(follower, read)).path, ReadPath::kLocal);
-  replicas.replica(follower).Submit(
+  replicas.Offer(
+      follower,
       {.id = {1000}, .deadline = replicas.now() + Seconds(1), .body = PutCommand("k", "v")},
       Instant{1});
   EXPECT_EQ(std::get<ReadResult>(replicas.Call(follower, read)).path, ReadPath::kForwarded);
@@ -555,14 +556,17 @@ TEST(SessionsTest, CanBeListedAndClosed) {
   EXPECT_TRUE(list(leader).empty());
 }
 
-TEST(ReplicaTest, MoreRequestsThanMayWaitAreRefused) {
+TEST(ReplicaTest, MoreRequestsThanMayBePendingWaitUntilTheirDeadline) {
   Replicas replicas(3, [](ReplicaConfig& config) { config.limits.pending_requests_max = 2; });
   const std::uint64_t leader = replicas.Leader();
   replicas.Isolate(leader);
   replicas.Submit(leader, PutCommand("a", "1"));
   replicas.Submit(leader, Read{{"a"}});
-  const Refusal refusal = replicas.CallForRefusal(leader, PutCommand("a", "2"));
-  EXPECT_EQ(refusal.reason, Reason::kOverloaded);
+  const RequestId third = replicas.Submit(leader, PutCommand("a", "2"), Milliseconds(100));
+  replicas.Run(Milliseconds(90));
+  EXPECT_FALSE(replicas.HasReply(third));
+  replicas.Run(Milliseconds(10));
+  EXPECT_EQ(replicas.RefusalOf(third), Reason::kQueueFull);
 }
 
 TEST(ReplicaTest, AnIdleNodeHasNothingToDoUntilItsDeadline) {

@@ -18,6 +18,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/admission/meter.h"
 #include "core/assert.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
@@ -104,6 +105,11 @@ class Replicas {
     std::string error;
     member.replica = Replica::Start(member.config, member.files, Random(id), now_, &error);
     CORE_ASSERT(member.replica.has_value());
+    // One client has all of the log here, so that it reaches the leader's own limits.
+    constexpr std::uint64_t kPlenty = std::uint64_t{1} << 40;
+    member.replica->SetCapacity({.pending_requests_max = member.config.limits.pending_requests_max,
+                                 .log_bytes_max = kPlenty,
+                                 .work_max = kPlenty});
     Collect(id);
   }
 
@@ -143,16 +149,23 @@ class Replicas {
                    bool forwards = false, bool waits_for_leader = false,
                    kv::Credentials credentials = {}, std::uint64_t client = 0) {
     last_request_ = last_request_.Next();
-    replica(node).Submit({.id = last_request_,
-                          .deadline = now_ + timeout,
-                          .body = std::move(body),
-                          .forwards = forwards,
-                          .waits_for_leader = waits_for_leader,
-                          .credentials = std::move(credentials),
-                          .client = client},
-                         now_);
+    Offer(node,
+          {.id = last_request_,
+           .deadline = now_ + timeout,
+           .body = std::move(body),
+           .forwards = forwards,
+           .waits_for_leader = waits_for_leader,
+           .credentials = std::move(credentials),
+           .client = client},
+          now_);
     Collect(node);
     return last_request_;
+  }
+  // The same, but takes no effects.
+  void Offer(std::uint64_t node, Request request, Instant now) {
+    if (std::optional<Admitted> admitted = replica(node).Admit(std::move(request), now)) {
+      replica(node).Submit(*std::move(admitted), now);
+    }
   }
 
   // Submits a request that the node may forward, and that waits while there is no leader.
@@ -252,8 +265,13 @@ class Replicas {
       }
       for (Reply& reply : effects.replies) {
         EXPECT_FALSE(diverged_.contains(id)) << "a diverged replica replies";
+        member.replica->Deliver(reply, 0);
         const bool first = replies_.emplace(reply.id, std::move(reply.result)).second;
         EXPECT_TRUE(first) << "replied twice";
+      }
+      while (std::optional<Admitted> admitted = member.replica->TakeAdmitted(now_)) {
+        member.replica->Submit(*std::move(admitted), now_);
+        more = true;
       }
       watch_responses_.insert(watch_responses_.end(), effects.watch_answers.begin(),
                               effects.watch_answers.end());

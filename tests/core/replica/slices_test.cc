@@ -194,11 +194,12 @@ TEST_F(SlicesTest, ClientsTakeTurnsWithLongReads) {
 
 TEST_F(SlicesTest, AReadThatHasStartedMayOutlastItsFirstDeadline) {
   const auto list = [this](std::uint64_t id, Duration running) {
-    leader().Submit({.id = {id},
-                     .deadline = cluster_.now() + Milliseconds(50),
-                     .body = Read{.keys = {}, .range = kv::Range{.keys = kAll}},
-                     .running_deadline = cluster_.now() + running},
-                    cluster_.now());
+    cluster_.Offer(leader_,
+                   {.id = {id},
+                    .deadline = cluster_.now() + Milliseconds(50),
+                    .body = Read{.keys = {}, .range = kv::Range{.keys = kAll}},
+                    .running_deadline = cluster_.now() + running},
+                   cluster_.now());
     Await({id});
     return std::holds_alternative<ReadResult>(cluster_.replies().at({id}));
   };

@@ -7,7 +7,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/replica/write_pacer.h"
+#include "core/admission/write_pacer.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {

@@ -274,7 +274,8 @@ TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {
   single.StallCheckpoints(1);
   single.Put(1, "a", "starts a checkpoint");
   single.Put(1, "b", std::string(600, 'v'));
-  EXPECT_EQ(single.CallForRefusal(1, PutCommand("c", "v")).text, "the deadline passed");
+  EXPECT_EQ(single.CallForRefusal(1, PutCommand("c", "v")).text,
+            "the request has waited too long; reason: checkpoint");
   EXPECT_TRUE(std::holds_alternative<ReadResult>(single.Call(1, Read{.keys = {"b"}})));
 }
 

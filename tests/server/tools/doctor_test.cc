@@ -339,6 +339,20 @@ TEST(DoctorTest, SlowReplicationNamesTheRoundTripsUnlessItsCauseIsKnown) {
   EXPECT_EQ(text.find("slow-requests"), std::string::npos) << text;
 }
 
+TEST(DoctorTest, SlowRequestsNameWhatTheyWaitedFor) {
+  SurveyedCluster cluster(3);
+  v1::ActivityResponse activity;
+  activity.set_node_id(3);
+  activity.add_rows()->set_requests(20);
+  activity.mutable_rows(0)->set_slow_requests(20);
+  v1::SlowRequest& slow = *activity.add_slow_requests();
+  slow.mutable_request()->set_duration_ns(Milliseconds(400).ns);
+  slow.add_phases()->set_name("queue");
+  EXPECT_EQ(ExplainedFindings(cluster, activity).find("waited for"), std::string::npos);
+  slow.set_waited_for("work");
+  EXPECT_NE(ExplainedFindings(cluster, activity).find("they waited for 'work'"), std::string::npos);
+}
+
 TEST(DoctorTest, AMembersTextCannotForgeLines) {
   SurveyedCluster cluster(1);
   cluster.node(1).add_troubles("a\nno findings\x1b[0m");

@@ -196,6 +196,10 @@ TopSection SlowSection(const ClusterActivity& activity, int rows_per_member) {
                           "%");
         }
       }
+      if (!slow.waited_for().empty()) {
+        object.Text("waited_for", slow.waited_for());
+        absl::StrAppend(&phases, "; waited for ", Quoted(slow.waited_for()));
+      }
       section.Add({absl::StrCat(member.node_id()), FormatDuration({slow.age_ns()}),
                    FormatDuration({took}), phases},
                   object, slow.request());

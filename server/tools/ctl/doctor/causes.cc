@@ -160,6 +160,23 @@ std::string DescribeReplication(const v1::StatusResponse& leader) {
                                       leader.node_id(), ", took ", times);
 }
 
+// "; they waited for 'work'", if the requests with that reason took half of the time.
+std::string DescribeWaits(const v1::ActivityResponse& member) {
+  std::map<std::string, std::int64_t> waits;
+  std::int64_t total = 0;
+  for (const v1::SlowRequest& request : member.slow_requests()) {
+    if (request.age_ns() <= member.window_ns()) {
+      waits[request.waited_for()] += request.request().duration_ns();
+      total += request.request().duration_ns();
+    }
+  }
+  const auto longest =
+      std::ranges::max_element(waits, {}, [](const auto& each) { return each.second; });
+  return waits.empty() || longest->first.empty() || longest->second < total / 2
+             ? ""
+             : absl::StrCat("; they waited for '", Quoted(longest->first), "'");
+}
+
 void CheckSlowRequests(const v1::ActivityResponse& member, const v1::StatusResponse& view,
                        Findings* found) {
   v1::Activity total;
@@ -180,7 +197,8 @@ void CheckSlowRequests(const v1::ActivityResponse& member, const v1::StatusRespo
   }
   const std::string message =
       absl::StrCat(total.slow_requests(), " of the last ", total.requests(), " requests to node ",
-                   member.node_id(), " were slow, mostly in the phase '", longest->first, "'");
+                   member.node_id(), " were slow, mostly in the phase '", longest->first, "'",
+                   DescribeWaits(member));
   if (longest->first == "replication") {
     found->push_back({&findings::kSlowRequests, member.node_id(),
                       message + DescribeReplication(view),

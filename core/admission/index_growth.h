@@ -1,8 +1,8 @@
 // Estimates what the entries that a leader has not applied will add to the index. A small key takes twenty times as much
 // there as in the log, so a burst of writes could exceed the limit before the first of them is applied.
 
-#ifndef LOCKSTEP_CORE_REPLICA_INDEX_GROWTH_H_
-#define LOCKSTEP_CORE_REPLICA_INDEX_GROWTH_H_
+#ifndef LOCKSTEP_CORE_ADMISSION_INDEX_GROWTH_H_
+#define LOCKSTEP_CORE_ADMISSION_INDEX_GROWTH_H_
 
 #include <cstdint>
 
@@ -33,4 +33,4 @@ class IndexGrowth {
 
 }  // namespace lockstep
 
-#endif  // LOCKSTEP_CORE_REPLICA_INDEX_GROWTH_H_
+#endif  // LOCKSTEP_CORE_ADMISSION_INDEX_GROWTH_H_

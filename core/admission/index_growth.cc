@@ -1,4 +1,4 @@
-#include "core/replica/index_growth.h"
+#include "core/admission/index_growth.h"
 
 #include <algorithm>
 #include <utility>

@@ -4,8 +4,8 @@
 // A sixteenth of the limit is admitted at once, and the rest at three quarters of the speed of the last checkpoint. The
 // checkpoints of a saturated node thus converge to a quarter of the limit, and follow each other without a gap.
 
-#ifndef LOCKSTEP_CORE_REPLICA_WRITE_PACER_H_
-#define LOCKSTEP_CORE_REPLICA_WRITE_PACER_H_
+#ifndef LOCKSTEP_CORE_ADMISSION_WRITE_PACER_H_
+#define LOCKSTEP_CORE_ADMISSION_WRITE_PACER_H_
 
 #include <algorithm>
 #include <cstdint>
@@ -57,4 +57,4 @@ class WritePacer {
 
 }  // namespace lockstep
 
-#endif  // LOCKSTEP_CORE_REPLICA_WRITE_PACER_H_
+#endif  // LOCKSTEP_CORE_ADMISSION_WRITE_PACER_H_
