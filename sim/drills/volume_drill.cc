@@ -75,8 +75,8 @@ class VolumeScenario {
   Random network_faults_;
   const bool uses_names_ = spelling_.Chance(1, 2);
   const bool uses_chart_ = random_.Chance(2, 3);
-  // Without auto-move off and join.
-  const bool is_chart_of_release_03_ = uses_chart_ && random_.Chance(1, 2);
+  // The chart's flags, but with auto-move and without join.
+  const bool moves_automatically_ = uses_chart_ && random_.Chance(1, 2);
   const bool has_backups_ = random_.Chance(1, 2);
   std::size_t size_ = random_.Chance(1, 2) ? 1 : 3;
 };
@@ -92,9 +92,9 @@ class VolumeDrill : private VolumeScenario, public Deployment {
 
   void Run() {
     Note("bootstrap ", size_, " with ",
-         is_chart_of_release_03_ ? "the chart of release 0.3"
-         : uses_chart_           ? "the chart"
-                                 : "etcd's flags",
+         moves_automatically_ ? "the chart with auto-move"
+         : uses_chart_        ? "the chart"
+                              : "etcd's flags",
          has_backups_ ? " and backups" : "", uses_names_ ? " and host names" : "");
     for (std::size_t i = 0; i < size_; ++i) {
       Start(Node(i), Flags(i));
@@ -125,7 +125,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
   server::Settings Flags(std::size_t number, std::size_t site = 0) {
     server::Settings flags =
         uses_chart_ ? ChartFlags(number, listed_, site) : EtcdFlags(number, listed_, site);
-    if (is_chart_of_release_03_) {
+    if (moves_automatically_) {
       flags.auto_move = true;
       flags.join.clear();
     }

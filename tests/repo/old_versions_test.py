@@ -26,8 +26,6 @@ OLD_VERSION = re.compile('|'.join((
 
 # (file, match): why it is there.
 EXCEPTIONS = {
-    ('server/shell/peers/handover.cc', 'cluster_version() == 1'): 'the node has not heard from a leader',
-    ('sim/drills/volume_drill.cc', 'release 0.3'): 'settings that are still valid',
     ('core/raft/membership.h', 'rules == 1'): 'every cluster has this version before its first entry',
     ('core/raft/membership.cc', 'rules() == 0'): 'the encoding of that version',
     ('server/node/datadir/member_file.cc', 'release 0.3'): 'a line that stored files have',

@@ -395,17 +395,14 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
 }
 
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
-                                                 std::size_t piece_bytes,
-                                                 const PrevKvFilter& filter, pb::TxnResponse* out) {
+                                                 std::size_t piece_bytes, pb::TxnResponse* out) {
   if (kv::PayloadOf(result) <= piece_bytes) {
     Encode(result, out);
-    filter.Apply(out);
     return nullptr;
   }
   KeyLists lists;
   TakeKeys(result, &lists);
   Encode(result, out);
-  filter.Apply(out);
   auto tail = std::make_unique<FieldsTail>(piece_bytes);
   MoveResponses(out, &lists, tail.get());
   return tail;

@@ -5,7 +5,6 @@
 
 #include <functional>
 #include <memory>
-#include <set>
 #include <utility>
 
 #include "absl/status/statusor.h"
@@ -33,44 +32,12 @@ void Encode(const kv::DeleteRangeResult& result, pb::DeleteRangeResponse* out);
 // Fills all but the outer header. REQUIRES: the transaction came from Decode().
 void Encode(const kv::TransactionResult& result, pb::TxnResponse* out);
 
-// Removes the previous values that a transaction's puts did not request. At cluster version 1, which has no nested
-// transactions, every put returns one.
-class PrevKvFilter {
- public:
-  PrevKvFilter() = default;
-  explicit PrevKvFilter(const pb::TxnRequest& request) {
-    for (const bool succeeds : {true, false}) {
-      const auto& branch = succeeds ? request.success() : request.failure();
-      for (int i = 0; i < branch.size(); ++i) {
-        if (branch[i].request_put().prev_kv()) {
-          puts_.emplace(succeeds, i);
-        }
-      }
-    }
-  }
-
-  bool keeps_any() const { return !puts_.empty(); }
-
-  void Apply(pb::TxnResponse* response) const {
-    for (int i = 0; i < response->responses_size(); ++i) {
-      if (response->responses(i).response_put().has_prev_kv() &&
-          !puts_.contains({response->succeeded(), i})) {
-        response->mutable_responses(i)->mutable_response_put()->clear_prev_kv();
-      }
-    }
-  }
-
- private:
-  std::set<std::pair<bool, int>> puts_;  // the puts with prev_kv, by branch and position
-};
-
 // Like Encode(), but lists of keys go into the returned tail, which may be null.
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
                                                  std::size_t piece_bytes,
                                                  pb::DeleteRangeResponse* out);
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
-                                                 std::size_t piece_bytes,
-                                                 const PrevKvFilter& filter, pb::TxnResponse* out);
+                                                 std::size_t piece_bytes, pb::TxnResponse* out);
 // Whether that leaves all values of the transaction's result to the tail.
 bool IsEncodedInPieces(const kv::Transaction& transaction);
 

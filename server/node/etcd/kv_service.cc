@@ -84,12 +84,9 @@ absl::Status ServeDeleteRange(CallPtr& call, const pb::DeleteRangeRequest& reque
   return Submit(call, std::move(body), RespondWith<pb::DeleteRangeResponse>(encode));
 }
 
-// At cluster version 1 every put returns the previous value. A client gets it only on request.
 absl::Status ServePut(CallPtr& call, pb::PutRequest&& request) {
-  const auto encode = [prev_kv = request.prev_kv()](UnaryCall& done, pb::PutResponse* response) {
-    if (prev_kv) {
-      Encode(OnlyResult<kv::PutResult>(*done.reply), response);
-    }
+  const auto encode = [](UnaryCall& done, pb::PutResponse* response) {
+    Encode(OnlyResult<kv::PutResult>(*done.reply), response);
   };
   LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body, AsTransaction(Decode(std::move(request))));
   return Submit(call, std::move(body), RespondWith<pb::PutResponse>(encode));
@@ -129,13 +126,12 @@ absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest&& request, const Limits& l
 }
 
 absl::Status ServeTxn(CallPtr& call, pb::TxnRequest&& request) {
-  auto encode = [filter = PrevKvFilter(request)](UnaryCall& done, pb::TxnResponse* response) {
-    return EncodeInPieces(std::move(TransactionOf(*done.reply)), PieceBytes(done), filter,
-                          response);
+  const auto encode = [](UnaryCall& done, pb::TxnResponse* response) {
+    return EncodeInPieces(std::move(TransactionOf(*done.reply)), PieceBytes(done), response);
   };
   LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body,
                             PrepareTxn(std::move(request), call->node.settings->core.limits));
-  return Submit(call, std::move(body), RespondWith<pb::TxnResponse>(std::move(encode)));
+  return Submit(call, std::move(body), RespondWith<pb::TxnResponse>(encode));
 }
 
 absl::Status ServeCompact(CallPtr& call, const pb::CompactionRequest& request) {
@@ -155,7 +151,7 @@ bool IsOfEtcdApi(const kv::TransactionResult& result) {
   });
 }
 
-void RespondToExecute(const PrevKvFilter& filter, UnaryCall& call) {
+void RespondToExecute(UnaryCall& call) {
   if (call.FailIfError()) {
     return;
   }
@@ -168,14 +164,12 @@ void RespondToExecute(const PrevKvFilter& filter, UnaryCall& call) {
     pb::TxnResponse txn;
     FillHeader(call.node, result.revision, txn.mutable_header());
     Encode(result, &txn);
-    filter.Apply(&txn);
     response.set_txn(txn.SerializeAsString());
   }
   call.Succeed(response);
 }
 
-absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node,
-                                           Responder* responder) {
+absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node) {
   v1::ExecuteRequest request;
   if (!request.ParseFromString(bytes)) {
     return absl::InvalidArgumentError(MalformedRequest().message());
@@ -185,11 +179,6 @@ absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const Servi
   pb::TxnRequest txn;
   if (!ParseRequest(request.txn(), &txn)) {
     return absl::InvalidArgumentError("txn is not an etcdserverpb.TxnRequest");
-  }
-  if (PrevKvFilter filter(txn); filter.keeps_any()) {
-    *responder = std::bind_front(&RespondToExecute, std::move(filter));
-  } else {  // a responder without state needs no allocation
-    *responder = [](UnaryCall& done) { RespondToExecute({}, done); };
   }
   LOCKSTEP_ASSIGN_OR_RETURN(
       kv::Transaction transaction,
@@ -208,13 +197,12 @@ absl::Status ServeExecute(CallPtr& call) {
     ReturnCall(call, [](UnaryCall& done) { done.SetMessage(v1::ExecuteResponse()); });
     return absl::OkStatus();
   }
-  Responder responder;
   absl::StatusOr<kv::Transact> command =
-      DecodeExecute(std::exchange(call->request, {}), call->node, &responder);
+      DecodeExecute(std::exchange(call->request, {}), call->node);
   if (command.ok()) {
     SubmitCall(call,
                {.body = *std::move(command), .deadline = call->ReplyDeadline(), .forwards = true},
-               std::move(responder));
+               [](UnaryCall& done) { RespondToExecute(done); });
   } else {
     const absl::Status& error = command.status();  // in etcd's form; Execute returns native errors
     call->End(ToStatus(net::ErrorOfEtcd({error.code(), std::string(error.message())})));

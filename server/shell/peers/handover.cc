@@ -128,7 +128,8 @@ Instant SecretHandover::Poll() {
   }
   // A node that was added with etcd's API learns the members only from the log.
   if (const auto& etcd = node_.settings->etcd;
-      etcd && etcd->joins && links.empty() && node_.directory->cluster_version() == 1) {
+      etcd && etcd->joins && links.empty() &&
+      node_.directory->cluster_version() < raft::kOldestServedVersion) {
     for (const EtcdModeSettings::Peer& peer : etcd->initial_cluster) {
       addresses.insert(peer.address.ToString());
     }
@@ -206,7 +207,7 @@ void SecretHandover::Give(const std::vector<std::string>& addresses, const std::
 Instant SecretHandover::Store() {
   const std::string text = secrets_.ToText();
   // Until a node has heard from its leader, a missing file records that it has joined without a proof.
-  if (text == stored_ || node_.directory->cluster_version() == 1) {
+  if (text == stored_ || node_.directory->cluster_version() < raft::kOldestServedVersion) {
     return Instant::Never();
   }
   const absl::Status status = ReplaceFile(

@@ -477,6 +477,17 @@ TEST(OldDataTest, ItsCheckpointIsSentAsASnapshot) {
   EXPECT_EQ(replicas.replica(3).machine().key_count(), 2U);
 }
 
+TEST(OldDataTest, AClientsKeyUnderThePrefixThatIsNowReservedIsKept) {
+  const std::string key = std::string(kv::kMarkerPrefix) + "mine";
+  Replicas replicas(3);
+  for (const std::uint64_t id : {1, 2, 3}) {
+    RestartOnOldCheckpoint(replicas, id, key);
+    EXPECT_EQ(replicas.replica(id).TakeEffects().cannot_apply, std::nullopt);
+  }
+  replicas.Put(replicas.Leader(), "new", "v");
+  EXPECT_TRUE(replicas.replica(1).machine().Find(key).has_value());
+}
+
 // The log of a member of the first release, which cannot store what it says.
 TEST(PoisonedLogTest, IsAppliedAndStoredOnceThatIsPossible) {
   Replicas replicas(1, [](ReplicaConfig& config) { config.checkpoint_entries = 4; });
