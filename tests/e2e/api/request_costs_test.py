@@ -1,6 +1,7 @@
 """Each call is charged for its decoded request and for what it keeps, and is refused in the same way at each member."""
 
 import queue
+from typing import Any
 
 import grpc  # type: ignore[import]
 import pytest
@@ -96,10 +97,10 @@ def test_burst_of_lock_calls_is_refused_and_leaves_memory_for_other_methods(memb
 
 def test_waiter_without_memory_for_its_watch_learns_the_cause(call):
     call('Lock', LOCK, name=b'n')
-    streams = []
+    streams: list[tuple[Any, int, Any]] = []
     for key_bytes in (1_000_000, 100_000, 10_000, 1000, 1):  # a refusal ends only its own stream
         while not streams or not streams[-1][0].canceled or streams[-1][1] != key_bytes:
-            requests = queue.SimpleQueue()
+            requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
             requests.put({'create_request': {'key': b'w' * key_bytes}})
             responses = call.method('Watch', kind='stream_stream')(iter(requests.get, None), TIMEOUT_S)
             streams.append((next(responses), key_bytes, responses))
