@@ -110,8 +110,13 @@ void Machine::Unload() {
   sessions_ = Sessions();
 }
 
+// A command with many operations takes forty times its size once it is read, and the ledger does not count that. So a
+// larger one is read only when it is next, and is freed once it is applied.
+constexpr std::size_t kKeptCommandBytes = 16 << 10;
+
 void Machine::Expect(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand) return;
+  if (entry.payload.size() > kKeptCommandBytes && entry.index != applied_index_.Next()) return;
   Expected& expected = ExpectedAt(entry.index);
   expected.entry = &entry;
   expected.is_read = ReadCommand(entry.payload.view(), expected.command, &expected.credentials);
@@ -124,6 +129,7 @@ void Machine::Expect(const raft::Entry& entry) {
 
 const CommandView* Machine::CommandOf(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand) return nullptr;
+  CORE_ASSERT(entry.index == applied_index_.Next());
   const Expected& expected = ExpectedAt(entry.index);
   if (expected.entry != &entry) Expect(entry);
   return expected.is_read ? &expected.command : nullptr;
@@ -250,6 +256,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
         AuditCommand(*command, store_.revision(), applied_index_, user, audit);
     }
   }
+  if (payload.size() > kKeptCommandBytes) expected = Expected();
   before_.reset();
   co_return std::move(result);
 }

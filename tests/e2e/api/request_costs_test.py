@@ -45,6 +45,7 @@ def test_transactions_with_many_operations_take_turns(member, call):
     assert all(ETCD.TxnResponse.FromString(response.result()).succeeded for response in responses)
     assert member.memory('VmHWM') - before < 56 * MIB
     wait('the release of the memory', lambda: reserved(member, 'requests') < 100_000)
+    wait('the applied commands to be freed', lambda: member.metrics()['lockstep_memory_shortfall_bytes'] == 0, 20)
 
 
 def test_request_that_can_never_be_decoded_names_the_remedy(call):
