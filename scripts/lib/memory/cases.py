@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Awaitable, Callable, NamedTuple
 
 from harness import Cluster
+from harness.auth import FAST_BCRYPT
 
-from . import calls, loads, replication
+from . import calls, loads, metadata, replication
 from .data import DELETED, EVENTS, LEASED, LISTED, LONG, MANY, REFILLED, TINY, ZEROS, Keys
 from .trial import SMALL_KEY, Trial, start_members
 
@@ -106,6 +107,14 @@ CASES = {
     'lock-burst': Case('30,000 Lock calls on 100 connections, ten for each name', calls.lock_burst, calls.lock_again,
                        (MANY,)),
     'long-watches': Case('25,000 watches of ranges with keys of 4 kB', loads.long_watches, loads.watch_again),
+    'lease-list': Case('300,000 leases, which 20 paused clients list, and then 8 as JSON',
+                       metadata.lease_list, metadata.lease_again),
+    'lease-keys': Case('30 paused clients that ask for the 200,000 keys of one lease',
+                       metadata.lease_keys, metadata.lease_again),
+    'lease-long-keys': Case('one request for the 23,000 keys of one lease, of 3 kB each',
+                            metadata.lease_long_keys, metadata.lease_again),
+    'shared-role': Case('1,000 users of a role with 1,000 prefixes, each with a get and a watch; then new roles',
+                        metadata.shared_role, loads.put_again, flags=(FAST_BCRYPT,)),
     'kept-values-restart': Case('kept-values, after which all members are killed and restarted',
                                 replication.kept_values_replayed, loads.kept_values_again, (ZEROS,), members=3),
     'refill-restart': Case('refill, while a follower restarts',

@@ -76,6 +76,7 @@ class Connection(asyncio.Protocol):
 
     def __init__(self) -> None:
         self.calls: dict[int, Call] = {}
+        self.headers = b''  # for later calls, in HPACK
         self._next_stream = 1
         self._send_window = self._initial_window = DEFAULT_WINDOW
         self._consumed = 0
@@ -89,7 +90,7 @@ class Connection(asyncio.Protocol):
         self._next_stream += 2
         if self.transport.is_closing():
             call.end(DISCONNECTED)
-        self._write(http2.call(call.stream, path))
+        self._write(http2.call(call.stream, path, headers=self.headers))
         self._send(call)
         return call
 

@@ -17,7 +17,7 @@ class Request(NamedTuple):
 
 
 def etcd(method: str, **fields: Any) -> Request:
-    service = {'Watch': 'Watch', 'LeaseGrant': 'Lease'}.get(method, 'KV')
+    service = next((name for name in ('Watch', 'Lease') if method.startswith(name)), 'KV')
     content = getattr(ETCD, method + 'Request')(**fields).SerializeToString()
     return Request(f'/etcdserverpb.{service}/{method}', http2.message(content))
 
@@ -84,3 +84,5 @@ LONG = Keys(TINY.letter, TINY.count, 16, padding=1010)  # the allocator rounds t
 HUGE = Keys(b'k', 10_738, 100 * KB)  # four times the limit
 STEADY = Keys(b'l', 100, 100 * KB)
 QUEUED = Keys(b'm', 1, 40 * KB)
+LEASED_SHORT = Keys(b'n', 200_000, 16, padding=46, lease=1)
+LEASED_LONG = Keys(b'o', 23_000, 16, padding=3 * KB, lease=1)

@@ -58,16 +58,17 @@ class SmallGets(Repeater):
 
     interval = 0.05
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: Member, token: str) -> None:
         self._member = member
-        self._get = Client(member).method('Range')
+        self._metadata = [('token', token)] if token else []
+        self._get = Client(member, wait=not token).method('Range')  # its probe has no token
         self.durations: list[float] = []
         self.failures: Counter[str] = Counter()
 
     def step(self) -> None:
         start = time.monotonic()
         try:
-            if not self._get({'key': SMALL_KEY}, timeout=GET_TIMEOUT_S).kvs:
+            if not self._get({'key': SMALL_KEY}, timeout=GET_TIMEOUT_S, metadata=self._metadata).kvs:
                 self.failures['the key is missing'] += 1
         except grpc.RpcError as error:
             self.failures[f'{self._member}: {error.code().name}: {error.details()}'] += 1
@@ -105,8 +106,8 @@ class Trial:
         if not condition:
             self.errors.append(error)
 
-    async def start_gets(self, member: Member) -> None:
-        self.gets.append(self._probes[member].enter_context(await asyncio.to_thread(SmallGets, member)))
+    async def start_gets(self, member: Member, token: str = '') -> None:
+        self.gets.append(self._probes[member].enter_context(await asyncio.to_thread(SmallGets, member, token)))
 
     def stop_gets(self, *members: Member) -> None:
         for member in members:
