@@ -80,6 +80,7 @@ class Heap::Blocks {
     instance = self;
     heap->bytes_ += bytes;
     heap->peak_bytes_ = std::max(heap->peak_bytes_, heap->bytes_);
+    heap->recent_peak_bytes_ = std::max(heap->recent_peak_bytes_, heap->bytes_);
   }
 
   static void OnFree(const void* address) {

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <utility>
 #include <vector>
 
 namespace lockstep::sim {
@@ -26,6 +27,9 @@ class Heap {
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t peak_bytes() const { return peak_bytes_; }
 
+  // Returns the highest value of bytes() since the last call. This does not affect peak_bytes().
+  std::uint64_t TakeRecentPeak() { return std::exchange(recent_peak_bytes_, bytes_); }
+
   // Each block belongs to the generation in which it was allocated. The first is 0.
   void BeginGeneration() { ++generation_; }
   // Returns, for each generation, the number of its blocks by their size.
@@ -36,6 +40,7 @@ class Heap {
 
   std::uint64_t bytes_ = 0;
   std::uint64_t peak_bytes_ = 0;
+  std::uint64_t recent_peak_bytes_ = 0;
   std::size_t generation_ = 0;
 };
 

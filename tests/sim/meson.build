@@ -40,6 +40,7 @@ sim_tests = {
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults/faults_test.cc'],
   'saturation' : ['world/index_memory_test.cc', 'world/saturation_test.cc'],
+  'allocations' : ['world/allocations_test.cc'],
   'fields' : ['plan/fields_test.cc'],
   'membership' : ['world/deployment_test.cc', 'world/membership_test.cc'],
   'api_coverage' : ['workload/api_coverage_test.cc'],
@@ -56,7 +57,7 @@ sim_test_src = []
 foreach name, sources : sim_tests
   sim_test_src += files(sources)
 endforeach
-sim_test = executable('sim_test', sim_test_src, 'scenarios/cluster.cc',
+sim_test = executable('sim_test', sim_test_src, 'scenarios/cluster.cc', 'world/request_variants.cc',
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [prelinked_sim_dep, gtest_main_dep, rapidcheck_dep, dependency('nlohmann_json')],
   override_options : test_unity)
