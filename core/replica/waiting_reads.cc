@@ -529,14 +529,16 @@ bool WaitingReads::Reserve(RequestId id, const AwaitsRead& awaited, const Runnin
     left = std::min(left, cap - std::min(cap, running.index_bytes));
   }
   if (memory > std::max(left, budget_.HeldBytes(id))) {
-    Finish(id,
-           ResponseTooLarge("the request needs " + std::to_string(memory) +
-                            " bytes for what it returns or sorts, but memory-bytes-max leaves " +
-                            std::to_string(left) +
-                            (awaited.reserves_result
-                                 ? ": write without previous values, or in smaller ranges"
-                                 : ": read it in pages, in key order")),
-           requests);
+    Finish(
+        id,
+        ResponseTooLarge(
+            "the request needs " + std::to_string(memory) +
+            " bytes for what it returns or sorts, but memory-bytes-max leaves " +
+            std::to_string(left) +
+            (awaited.reserves_result ? ": write without previous values, or in smaller ranges"
+             : awaited.read.range || awaited.read.transaction ? ": read it in pages, in key order"
+                                                              : ": raise that limit")),
+        requests);
     return false;
   }
   return admission_.ReserveResponse(id, LaneOf(awaited), memory);
