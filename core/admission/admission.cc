@@ -308,6 +308,7 @@ void Admission::PutBack(Request request, WaitReason reason) {
   // While it is pending, its deadline and its cancellation are those of any request that has started.
   requests_.Accept(request.id, request.deadline, AwaitsLeader{});
   const RequestId id = request.id;
+  const RequestClass kind = ClassOf(request.body);
   const Shares::Lane& lane = shares_.LaneOf(id);
   const Cost cost = request.cost.value_or(Cost{.log_bytes = request.encoded.size()});
   request.client = lane.client;
@@ -317,10 +318,10 @@ void Admission::PutBack(Request request, WaitReason reason) {
   ++size_;
   ++put_back_;
   if (reason == WaitReason::kCommit || reason == WaitReason::kApplying) {
-    first_ = first_.value_or(lane.kind);
+    first_ = first_.value_or(kind);
   }
-  QueueOf(lane.kind).is_held = true;
-  QueueOf(lane.kind).waiting.PutBack(
+  QueueOf(kind).is_held = true;
+  QueueOf(kind).waiting.PutBack(
       {.id = lane.client}, std::move(waiting), [id](const Waiting& other) {
         return other.admitted.has_started() && other.admitted.request()->id < id;
       });

@@ -6,6 +6,8 @@
 namespace lockstep {
 
 Shares::Lane& Shares::LaneOf(std::uint64_t client, RequestClass kind) {
+  // Reads of both classes may wait for their client, who must not get two shares for that.
+  kind = kind == RequestClass::kLocalRead ? RequestClass::kRead : kind;
   if (last_lane_ == nullptr || last_lane_->client != client || last_lane_->kind != kind) {
     last_lane_ = &lanes_.try_emplace({client, kind}, kind, client, kLargeResponseBytes, &responses_)
                       .first->second;

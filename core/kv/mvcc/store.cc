@@ -29,8 +29,13 @@ bool Compare(const T& actual, Comparison comparison, const T& expected) {
   CORE_ASSERT(false);
 }
 
+// Only an entry, which has no revision to read at, is bound to the rules of its time.
+bool HasSignedLeases(const Rules& rules, Revision read_at) {
+  return rules.has_signed_leases || read_at != Revision();
+}
+
 // `version` is null for an absent key.
-bool Compare(const Version* version, const ConditionView& condition, const Rules& rules) {
+bool Compare(const Version* version, const ConditionView& condition, bool has_signed_leases) {
   std::uint64_t actual = 0;
   switch (condition.target) {
     case Target::kValue:
@@ -47,7 +52,7 @@ bool Compare(const Version* version, const ConditionView& condition, const Rules
       break;
     case Target::kLease:
       actual = version == nullptr ? 0 : version->lease().value;
-      if (rules.has_signed_leases) {
+      if (has_signed_leases) {
         return Compare(static_cast<std::int64_t>(actual), condition.comparison,
                        static_cast<std::int64_t>(condition.number));
       }
@@ -169,7 +174,7 @@ std::optional<bool> Store::HoldsNow(const ConditionView& condition, Revision rev
       (!version->has_value() || version->is_compressed())) {
     return std::nullopt;
   }
-  return Compare(version, condition, rules_);
+  return Compare(version, condition, HasSignedLeases(rules_, revision));
 }
 
 Task<bool> Store::Holds(const ConditionView& condition, Work& work) const {
@@ -181,7 +186,7 @@ Task<bool> Store::Holds(const ConditionView& condition, Work& work) const {
 // Values that are only on disk are loaded and compared some at a time.
 Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const {
   constexpr std::uint64_t kLoadsAtOnce = 4;
-  const Rules rules = rules_;
+  const bool has_signed_leases = HasSignedLeases(rules_, work.revision());
   bool is_empty = true;
   bool holds = true;
   std::deque<Bytes> loaded;
@@ -191,7 +196,7 @@ Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const 
     if (condition.target != Target::kValue || version.has_value()) {
       const bool decompresses = condition.target == Target::kValue && version.is_compressed();
       work.SpendBytes(decompresses ? version.value_size() : condition.value.size());
-      holds = Compare(&version, condition, rules);
+      holds = Compare(&version, condition, has_signed_leases);
     } else if (work.missing_bytes() / kLoadsAtOnce < work.load_bytes() || loaded.empty()) {
       work.FetchValue(version, &loaded.emplace_back());
     } else {
@@ -212,7 +217,7 @@ Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const 
     }
     work.Release(bytes);
   }
-  co_return is_empty ? Compare(nullptr, condition, rules) : holds;
+  co_return is_empty ? Compare(nullptr, condition, has_signed_leases) : holds;
 }
 
 std::optional<Reason> Store::Refuses(const TransactionView& transaction, Path::const_iterator& path,

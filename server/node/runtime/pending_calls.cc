@@ -57,6 +57,7 @@ Request PendingCalls::Add(ClientRequest&& request, const Replica& replica, Insta
            .checked_at = now,
            .stuck_at =
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
+           .stuck_timeout = request.stuck_timeout,
            .is_read = std::holds_alternative<Read>(request.body),
            .is_of_member = request.credentials.proof == kv::Credentials::Proof::kMember});
   return {.id = last_id_,
@@ -84,6 +85,12 @@ void PendingCalls::Start(const Admitted& admitted, Instant now) {
   if (!admitted.has_started()) {
     InboxLimits::Leave(call.ticket);
     call.started = now;
+    // A write that timed out as soon as it has started would have an unknown outcome for nothing.
+    if (call.stuck_at != Instant::Never()) {
+      call.stuck_at =
+          std::max(call.stuck_at + (now - call.checked_at), now + call.stuck_timeout / 3);
+      call.checked_at = now;
+    }
   }
 }
 

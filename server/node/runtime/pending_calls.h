@@ -66,6 +66,7 @@ class PendingCalls {
     Instant checked_at;
     Instant stuck_at;                    // when it times out if it is stuck from `checked_at` on
     Instant started = Instant::Never();  // it has left the inbox's count then
+    Duration stuck_timeout = {};
     bool is_read = false;
     bool is_of_member = false;  // it has a member's credentials
   };

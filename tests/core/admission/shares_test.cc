@@ -57,6 +57,11 @@ TEST_F(SharesTest, OneClientLeavesPendingRequestsToOthers) {
   EXPECT_EQ(WaitOf(3, {.returns_values = true}, RequestClass::kRead), WaitReason::kNone);
 }
 
+TEST_F(SharesTest, AClientsReadsOfBothClassesHaveOneShare) {
+  EXPECT_EQ(&shares_.LaneOf(3, RequestClass::kLocalRead), &shares_.LaneOf(3, RequestClass::kRead));
+  EXPECT_NE(&shares_.LaneOf(3, RequestClass::kRenewal), &shares_.LaneOf(3, RequestClass::kWrite));
+}
+
 TEST_F(SharesTest, ManyBusyClientsLeaveCapacityToANewOne) {
   capacity_.pending_requests_max = 100;
   for (std::uint64_t client = 1; client <= 20; ++client) {
