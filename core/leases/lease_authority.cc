@@ -1,6 +1,7 @@
 #include "core/leases/lease_authority.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 #include <variant>
 
@@ -136,6 +137,12 @@ void LeaseAuthority::TakeOver(raft::Node& node, const kv::Machine& machine) {
 void LeaseAuthority::DecideUnaffected(raft::Node& node, const kv::Machine& machine) {
   Leading& leading = *leading_;
   leading.barriers.EraseUpTo(machine.applied_index());
+  if (std::exchange(leading.checked_at, machine.applied_index()) != machine.applied_index()) {
+    // The entry for which they waited may have been applied, well before their index.
+    leading.fresh.insert(leading.fresh.begin(), std::make_move_iterator(leading.arrived.begin()),
+                         std::make_move_iterator(leading.arrived.end()));
+    leading.arrived.clear();
+  }
   for (; !leading.fresh.empty(); leading.fresh.pop_front()) {
     WaitingCall& waiting = leading.fresh.front();
     const bool is_behind = machine.is_applying() || waiting.index > machine.applied_index();

@@ -91,6 +91,7 @@ class LeaseAuthority {
     std::optional<ClusterTime> unknown_until = {};  // once the voters' tables are collected
     bool is_serving = false;                        // and those are in the log
     LeaseBarriers barriers = {};
+    Index checked_at = {};                  // the applied index at the last DecideUnaffected()
     std::deque<WaitingCall> fresh = {};     // since the last Proceed()
     std::deque<WaitingCall> arrived = {};   // wait for all entries that were committed before them
     std::deque<WaitingCall> deferred = {};  // for an entry about their lease
@@ -109,7 +110,7 @@ class LeaseAuthority {
   void NoteRole(const raft::Node& node);
   bool MayDecide(const raft::Node& node, const kv::Machine& machine) const;
   void TakeOver(raft::Node& node, const kv::Machine& machine);
-  // Decides the fresh keep-alives that will succeed whatever the entries that are not applied do.
+  // Decides the keep-alives that will succeed whatever the entries that are not applied do.
   void DecideUnaffected(raft::Node& node, const kv::Machine& machine);
   void DecideCalls(raft::Node& node, const kv::Machine& machine);
   void Decide(LeaseCall call, raft::Node& node, const kv::Machine& machine);

@@ -205,6 +205,18 @@ TEST_F(AdmissionTest, AKeepAliveWaitsForEntriesThatCanAffectItsLease) {
             kv::CommandResult(Reason::kLeaseNotFound));
 }
 
+TEST_F(AdmissionTest, AKeepAliveWaitsForItsGrantButNotForLaterEntries) {
+  constexpr LeaseId kNewLease{9};
+  Send(leader_, 1, HeavyPut());
+  Send(leader_, 2, kv::GrantLease{kNewLease, Seconds(60)});
+  const RequestId removal = Send(leader_, 1, DeleteAll());
+  DeliverAll();
+  const RequestId renewal = Send(leader_, 3, kv::RenewLease{kNewLease});
+  Await(renewal);
+  EXPECT_TRUE(IsRenewed(renewal));
+  EXPECT_FALSE(cluster_.HasReply(removal));
+}
+
 TEST_F(AdmissionTest, AKeepAliveWaitsForAChangeOfUsers) {
   Send(leader_, 1, DeleteAll());
   const RequestId change =
