@@ -74,7 +74,7 @@ TEST(EtcdCodecTest, NestedTransactionsAreEncodedInPieces) {
   pb::TxnResponse expected;
   Encode(result, &expected);
   pb::TxnResponse head;
-  const auto tail = EncodeInPieces(result, 64 << 10, {}, &head);
+  const auto tail = EncodeInPieces(result, 64 << 10, &head);
   std::string written = head.SerializeAsString();
   ASSERT_EQ(written.size() + tail->bytes(), expected.ByteSizeLong());
   while (tail->bytes() > 0) {

@@ -168,8 +168,9 @@ FIELDS(raft::StandingChange, id, standing)
 FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_replacing)
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
+FIELDS(Cost, log_bytes, work, returns_values, depends_on_data)
 FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client,
-       running_deadline, is_buffered, encoded)
+       running_deadline, is_buffered, encoded, cost)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;
