@@ -23,6 +23,12 @@ std::size_t PayloadBytes(const ReplyResult& reply) {
   return result == nullptr ? 0 : kv::PayloadOf(*result);
 }
 
+// A check of credentials returns the user's name. The methods that are served while keys are withheld need that.
+bool HasOnlyNames(const ReplyResult& reply) {
+  const auto* const read = std::get_if<ReadResult>(&reply);
+  return read != nullptr && !read->auth.names.empty();
+}
+
 // Returns the time after which a write in flight is neither in the leader's log nor on its way there, or nullopt if
 // that is unknown. A follower gives up on a silent leader within two election timeouts.
 std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
@@ -124,7 +130,7 @@ void PendingCalls::Respond(Reply&& reply, Replica& replica, bool withholds_keys,
     unread_large_reads_.emplace_back(reply.id, hold->Observe());
   }
   // The request was admitted before this member had applied the reason.
-  if (withholds_keys && bytes > 0 && !call.is_of_member) {
+  if (withholds_keys && bytes > 0 && !call.is_of_member && !HasOnlyNames(reply.result)) {
     call.done(Refusal{Reason::kStoppedInFlight}, {});
   } else if (hold && (bytes == 0 || !Buggify(BuggifyPoint::kDropResponse))) {
     call.done(std::move(reply.result), *std::move(hold));

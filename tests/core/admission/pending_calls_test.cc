@@ -42,10 +42,11 @@ class PendingCallsTest : public ThreeReplicasTest {
       leader().Submit(*std::move(admitted), At(time));
     }
     for (Reply& reply : leader().TakeEffects().replies) {
-      calls_.Respond(std::move(reply), leader(), false, At(time));
+      calls_.Respond(std::move(reply), leader(), withholds_keys_, At(time));
     }
   }
 
+  bool withholds_keys_ = false;
   AdmissionLimits limits_;
   InboxLimits inbox_{limits_};
   MemoryMeter large_responses_;
@@ -95,6 +96,20 @@ TEST_F(PendingCallsTest, RecordsWhatARequestWaitsFor) {
   EXPECT_EQ(trace.phases[static_cast<std::size_t>(RequestPhase::kQueue)], Milliseconds(1));
   EXPECT_EQ(inbox_.counts().waited[static_cast<std::size_t>(WaitReason::kPendingRequests)],
             Milliseconds(1));
+}
+
+TEST_F(PendingCallsTest, AMemberThatWithholdsKeysStillReturnsNames) {
+  replicas_.Put(leader_, "k", "v");
+  replicas_.Call(leader_,
+                 kv::AuthChange{.action = kv::AuthChange::Action::kAddRole, .role = "role"});
+  withholds_keys_ = true;
+  Add({.body = Read{.keys = {"k"}, .consistency = Consistency::kSerializable}});
+  Add({.body = Read{.keys = {},
+                    .consistency = Consistency::kSerializable,
+                    .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRoles}}});
+  ASSERT_EQ(replies_.size(), 2U);
+  EXPECT_TRUE(std::holds_alternative<Refusal>(replies_[0]));
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(replies_[1]));
 }
 
 TEST_F(PendingCallsTest, OnlyARequestThatHasStartedHasAnUnknownOutcome) {
