@@ -20,12 +20,16 @@ absl::StatusOr<OlderState> OpenOlderState(const Connection& connection, const st
 
 // Releases 0.3 to 0.5 wrote the formats 7 to 9.
 Format WithOlderStateFormats(Format current) {
-  static std::deque<Format> formats;
   current.older = &StateFormat6();
-  for (std::uint64_t version = StateFormat6().version + 1; version < current.version; ++version) {
-    formats.emplace_back(current).version = version;
-    current.older = &formats.back();
-  }
+  // Moving a deque does not move its elements.
+  static const std::deque<Format> formats = [&current] {
+    std::deque<Format> chain;
+    for (std::uint64_t version = StateFormat6().version + 1; version < current.version; ++version) {
+      chain.emplace_back(current).version = version;
+      current.older = &chain.back();
+    }
+    return chain;
+  }();
   return current;
 }
 

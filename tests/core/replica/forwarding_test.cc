@@ -147,10 +147,10 @@ TEST(FullLogTest, OwnAndForwardedWritesTakeTurns) {
   Replicas replicas(3, [](ReplicaConfig& config) { config.raft.uncommitted_bytes_max = 1; });
   const std::uint64_t leader = replicas.Leader();
   const Revision before = replicas.replica(leader).machine().revision();
-  for (const char* key : {"1", "3", "5", "6"}) {
+  for (const char* key : {"1", "2", "5", "6"}) {
     replicas.Forward(leader, PutCommand(key, "v"), Seconds(1));
   }
-  replicas.Forward(leader % 3 + 1, PutCommand("2", "v"), Seconds(1));
+  replicas.Forward(leader % 3 + 1, PutCommand("3", "v"), Seconds(1));
   replicas.Forward((leader + 1) % 3 + 1, PutCommand("4", "v"), Seconds(1));
   while (replicas.DeliverNext()) {
     const raft::Node& node = replicas.replica(leader).node();

@@ -141,6 +141,7 @@ StoredState FirstState(int nodes) {
 StandaloneNode::StandaloneNode(std::unique_ptr<FakeDisk> fake, AdmissionLimits options,
                                ReplicaConfig config)
     : disk(std::move(fake)) {
+  config.raft.incarnation = {1};  // so that it raises the cluster version
   std::string error;
   std::optional<Replica> replica =
       Replica::Start(config, FirstState(1), Random(1), Driver::Now(), &error);
@@ -150,7 +151,9 @@ StandaloneNode::StandaloneNode(std::unique_ptr<FakeDisk> fake, AdmissionLimits o
 void StandaloneNode::WaitUntilItLeads() {
   const bool leads = Eventually([this] {
     const std::optional<Status> status = driver->GetStatusNow(Seconds(10));
-    return status && status->role == Role::kLeader && status->summary.applied_index > Index{0};
+    return status && status->role == Role::kLeader &&
+           status->membership.membership.origin != Origin() &&
+           status->summary.applied_index == status->last_index;
   });
   if (!leads) {
     throw std::runtime_error("the node does not lead");
