@@ -179,15 +179,17 @@ void SessionWriter::CloseSession() {
   if (session == nullptr) {
     return;
   }
-  const std::string address = caller_.CurrentAddress().value_or("");
+  std::string address = caller_.CurrentAddress().value_or("");
   v1::CloseSessionRequest request;
   request.set_session_id(session->id().value);
   request.set_forward(true);
   v1::CloseSessionResponse response;
   const CallParameters parameters{.deadline = caller_.environment().Now() + kCloseSessionTimeout};
-  if (!address.empty()) {
-    // If this fails, the session expires.
-    caller_.Send(address, "/lockstep.v1.Kv/CloseSession", request, &response, parameters);
+  // Retry once: a follower redirects if the leader has changed meanwhile.
+  for (int i = 0; i < 2 && !address.empty(); ++i) {
+    const std::optional<Error> error =
+        caller_.Send(address, "/lockstep.v1.Kv/CloseSession", request, &response, parameters);
+    address = error ? error->leader_address : "";
   }
 }
 

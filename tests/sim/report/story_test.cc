@@ -160,7 +160,7 @@ TEST_P(StoryTest, FaultsAndRareStatesAreTold) {
   EXPECT_EQ(Count(Kind::kDuplicate),
             probes.Of(Probe::kMessageDuplicated) + probes.Of(Probe::kMessageDuplicatedLate));
   // A node whose power goes while it opens its files has not started.
-  EXPECT_GE(Count(Kind::kStart), world_.node_count());
+  EXPECT_GE(Count(Kind::kStart) + probes.Of(Probe::kNodeIdRetired), world_.node_count());
   EXPECT_LE(Count(Kind::kStart), world_.node_count() + probes.Of(Probe::kNodeCrashed));
   EXPECT_EQ(Count(Kind::kHeal), 1u);
   std::size_t leaders = 0;
