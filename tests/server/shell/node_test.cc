@@ -392,13 +392,12 @@ TEST_F(NodeTest, WithoutALeaderWatchesEndForThoseWhoNeedOne) {
     EXPECT_EQ(status.error_code(), grpc::StatusCode::UNAVAILABLE);
     EXPECT_EQ(status.error_message(), "etcdserver: no leader");
   }
-  // The other still answers.
+  // The other stays open, and its watch waits for the first leader.
   etcdserverpb::WatchRequest request;
   request.mutable_create_request()->set_key("key");
   EXPECT_TRUE(patient->Write(request));
-  etcdserverpb::WatchResponse response;
-  EXPECT_TRUE(patient->Read(&response));
-  EXPECT_TRUE(response.created());
+  patient_context.TryCancel();
+  EXPECT_EQ(patient->Finish().error_code(), grpc::StatusCode::CANCELLED);
 }
 
 TEST_F(NodeTest, StatusTellsWhatTheNodeKnows) {
