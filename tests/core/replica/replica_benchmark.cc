@@ -12,6 +12,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/admission/meter.h"
 #include "core/assert.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine.h"
@@ -55,9 +56,11 @@ class Cluster {
 
   void Submit(kv::Transaction transaction) {
     ++submitted_;
-    leader_->Submit(
-        Request{.id = {submitted_}, .body = kv::Transact{.transaction = std::move(transaction)}},
-        now_);
+    Request request{.id = {submitted_},
+                    .body = kv::Transact{.transaction = std::move(transaction)}};
+    if (std::optional<Admitted> admitted = leader_->Admit(std::move(request), now_)) {
+      leader_->Submit(*std::move(admitted), now_);
+    }
   }
 
   // Runs until every submitted request has its reply.
@@ -68,7 +71,12 @@ class Cluster {
         Effects effects = replica->TakeEffects();
         for (const Reply& reply : effects.replies) {
           CORE_ASSERT(std::holds_alternative<kv::CommandResult>(reply.result));
+          replica->Deliver(reply, 0);
           ++replies_;
+        }
+        while (std::optional<Admitted> admitted = replica->TakeAdmitted(now_)) {
+          replica->Submit(*std::move(admitted), now_);
+          moved = true;
         }
         if (effects.write) {
           replica->Persisted(effects.write->id, now_);
