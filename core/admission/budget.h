@@ -83,23 +83,23 @@ struct Budget {
 
   // ---- Parts of what an account can have now, which shrinks as the data grows
 
-  // Of the connections' account.
+  // Shares of the connections' account.
   static constexpr std::uint64_t GreedyHost(std::uint64_t bytes) { return bytes / 8 * 7; }
   static constexpr std::uint64_t HttpConnections(std::uint64_t bytes) { return bytes / 2; }
   static constexpr std::uint64_t AnonymousConnections(std::uint64_t bytes) { return bytes / 3; }
-  // Of the requests' account. Uploads take turns well before requests are refused.
+  // Shares of the requests' account. Uploads take turns well before requests are refused.
   static constexpr std::uint64_t JsonRequests(std::uint64_t bytes) { return bytes / 4; }
   static constexpr std::uint64_t UploadTurns(std::uint64_t bytes) { return bytes / 8; }
-  // Of the space for incomplete requests, for one connection. Interleaved uploads complete late.
+  // One connection's share of the space for incomplete requests. Interleaved uploads complete late.
   static constexpr std::uint64_t InterleavedUploads(std::uint64_t bytes) { return bytes / 8; }
   static constexpr std::uint64_t GrantedUploads(std::uint64_t bytes) {
     return std::min(bytes / 64, 4 * kMiB - 1);
   }
-  // Of the requests' account, for one decoded request and for all transactions together. They may wait for the rest
+  // The shares of the requests' account for one decoded request and for all transactions. They may wait for the rest
   // for their responses.
   static constexpr std::uint64_t OneDecodedRequest(std::uint64_t bytes) { return bytes / 4 * 3; }
   static constexpr std::uint64_t DecodedTransactions(std::uint64_t bytes) { return bytes / 4; }
-  // Of the events' account.
+  // Shares of the events' account.
   static constexpr std::uint64_t UnreadEvents(std::uint64_t bytes) { return bytes / 2; }
 
   // ---- The part of `program` for the heap that no account counts, such as SQLite's. More is a shortfall.

@@ -62,7 +62,7 @@ class Shares {
 
   // Returns what a request lacks in order to start.
   WaitReason WaitOf(const Lane& lane, const Cost& cost) const;
-  // Whether so many requests are in flight that only idle lanes may start more.
+  // True if the requests in flight reach half of their limit. Then only idle lanes may start more.
   bool is_crowded() const { return 2 * in_flight_.size() >= capacity_.pending_requests_max; }
 
   void Start(RequestId id, Lane& lane, const Cost& cost);

@@ -50,7 +50,7 @@ class WriteGate {
   void Update();
   void CheckpointBegan() { pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now()); }
   void CheckpointStored() { pacer_.CheckpointStored(node_.now()); }
-  // Whether the changes since the last checkpoint take so much memory that the next must begin.
+  // True if the memory of the changes since the last checkpoint requires a new checkpoint.
   bool NeedsCheckpoint() const {
     return RowsExceed(budget_.rows_until_checkpoint) || ApplyingAwaitsCheckpoint();
   }

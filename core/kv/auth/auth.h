@@ -75,7 +75,7 @@ class Auth {
   // Whether the roles of the user, other than root, cover the range. `type` is kRead or kWrite.
   bool Permits(std::string_view user, Permission::Type type, std::string_view key,
                std::string_view end) const;
-  // Of the intervals in the user's roles that contain `key`, returns the one that ends last, or null.
+  // Returns the last-ending interval of the user's roles that contains `key`, or null.
   const KeySet::Interval* FindPermitted(std::string_view user, Permission::Type type,
                                         std::string_view key) const;
   // The auth revision of the last change that may have taken a permission from anybody; or from this user, who has lost
