@@ -2,7 +2,7 @@ core_src = files('base/assert.cc', 'base/compression.cc', 'replica/disk_space.cc
   'replica/checkpoints.cc', 'replica/digest_exchange.cc', 'replica/digest_watch.cc', 'replica/applier.cc', 'replica/impl_apply.cc', 'replica/impl_requests.cc',
   'leases/expiry_queue.cc', 'leases/lease_authority.cc', 'leases/lease_barriers.cc', 'leases/renewal_exchange.cc', 'leases/renewal_table.cc', 'replica/impl_leases.cc',
   'admission/admission.cc', 'admission/cost.cc', 'admission/footprint.cc', 'admission/index_growth.cc',
-  'admission/readiness.cc', 'admission/shares.cc', 'admission/write_gate.cc',
+  'admission/readiness.cc', 'admission/shares.cc', 'admission/user_limiter.cc', 'admission/write_gate.cc',
   'admission/ledger.cc', 'admission/reservations.cc', 'replica/value_loads.cc', 'replica/forwarding.cc', 'replica/log_clock.cc',
   'replica/impl_space.cc', 'replica/impl_snapshots.cc', 'replica/maintenance_schedule.cc', 'replica/lag_tracker.cc', 'replica/session_eviction.cc',
   'replica/requests.cc', 'replica/retention.cc', 'replica/watches.cc', 'replica/waiting_reads.cc', 'replica/read_execution.cc', 'replica/request_limits.cc', 'kv/machine/state_machine.cc', 'base/parsing.cc')

@@ -49,6 +49,11 @@ enum class Reason : std::uint8_t {
   // Of a StandbyCommand.
   kStandbyOutdated,  // it was prepared for another term, revision or state
   kStandbyMismatch,  // a change does not continue the history of its key; earlier revisions are applied
+  // The request would exceed a limit of its user.
+  kBytesLimit,
+  kKeysLimit,
+  kLeasesLimit,
+  kWatchesLimit,
 
   // ---- A member has refused the request, in a Refusal. It is certainly not done.
   kNotLeader = 128,
@@ -69,6 +74,9 @@ enum class Reason : std::uint8_t {
   kLearner,
   kNoSpace,   // it adds data, and the disk, the quota or the index is full
   kStopping,  // the member accepts no new requests
+  // Limits of its user.
+  kRateLimit,
+  kHistoryLimit,
 
   // ---- Also in a Refusal, but the request may have taken effect.
   kTimedOut = 224,

@@ -310,6 +310,7 @@ struct Status {
   Revision compacted = {};
   bool is_installing_snapshot = false;
   ReplicaCounts counts = {};
+  bool has_limited_users = false;
 };
 
 class Replica {

@@ -64,6 +64,8 @@ struct Request {
   Bytes encoded = {};
   // CostOf() the body, before it was encoded. If it is not set, admission computes it.
   std::optional<Cost> cost = {};
+  // It is a later step of a client's call, which counts only once towards its user's rate.
+  bool continues_call = false;
 };
 
 // What a request waits for before it can proceed.

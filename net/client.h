@@ -36,6 +36,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/inspect.pb.h"
 #include "net/proto/kv.pb.h"
+#include "net/proto/limits.pb.h"
 #include "net/srv.h"
 #include "net/tls.h"
 
@@ -326,6 +327,14 @@ class Client {
   Outcome<etcdserverpb::AuthRoleGetResponse> RoleGet(const std::string& role,
                                                      CallOptions options = {});
   Outcome<etcdserverpb::AuthRoleListResponse> RoleList(CallOptions options = {});
+
+  // The limits of users (net/proto/limits.proto). An empty `user` stands for all that have limits. With an `endpoint`,
+  // that member responds from its own state.
+  Outcome<v1::SetLimitsResponse> SetLimits(const v1::SetLimitsRequest& request,
+                                           CallOptions options = {});
+  Outcome<v1::GetLimitsResponse> GetLimits(const std::string& user,
+                                           const std::string& endpoint = {},
+                                           CallOptions options = {});
 
   // ---- Administration
 

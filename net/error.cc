@@ -50,6 +50,11 @@ std::span<const ReasonRow> ReasonTable() {
       {Reason::kLearner, Code::kFailedPrecondition, "rpc not supported for learner",
        Kind::kNotReady},
       {Reason::kNoSpace, Code::kResourceExhausted, "mvcc: database space exceeded", Kind::kNoSpace},
+      {Reason::kRateLimit, Code::kResourceExhausted, "user limit exceeded: requests-per-second",
+       Kind::kOverloaded},
+      {Reason::kHistoryLimit, Code::kResourceExhausted,
+       "user limit exceeded: bytes of history: wait for a compaction, or raise the limit",
+       Kind::kNoSpace},
       {Reason::kTimedOut, Code::kUnavailable, "request timed out", Kind::kUnknown},
       {Reason::kStoppedInFlight, Code::kUnavailable, "server stopped", Kind::kUnknown,
        Cause::kUnspecified, "the node stopped before the outcome was known"},
@@ -110,6 +115,12 @@ std::span<const ReasonRow> ReasonTable() {
       {Reason::kNotActive, Code::kUnavailable,
        "this cluster is a standby or is fenced: see 'lockstepctl standby status'", Kind::kNotReady,
        Cause::kNotActive},
+      {Reason::kBytesLimit, Code::kResourceExhausted, "user limit exceeded: bytes", Kind::kNoSpace},
+      {Reason::kKeysLimit, Code::kResourceExhausted, "user limit exceeded: keys", Kind::kNoSpace},
+      {Reason::kLeasesLimit, Code::kResourceExhausted, "user limit exceeded: leases",
+       Kind::kNoSpace},
+      {Reason::kWatchesLimit, Code::kResourceExhausted, "user limit exceeded: watches",
+       Kind::kNoSpace},
       // Only a member's own commands get these two.
       {Reason::kStandbyOutdated, Code::kInternal, "", Kind::kDropped, Cause::kUnspecified,
        "the leader or the standby's state has changed"},
@@ -206,7 +217,7 @@ Error FromRefusal(const Refusal& refusal, std::string_view leader_address) {
   return error;
 }
 
-Error FromCommandError(Reason error) { return NativeError(error, AuthErrorText(error)); }
+Error FromRejection(Reason error) { return NativeError(error, AuthErrorText(error)); }
 
 std::string_view AuthErrorText(Reason error) {
   return error >= Reason::kNoSpaceAlarm ? RowOf(error).etcd_text : "";

@@ -72,7 +72,7 @@ struct Error {
 
 // `leader_address` is where clients reach refusal.leader, empty if not known.
 Error FromRefusal(const Refusal& refusal, std::string_view leader_address);
-Error FromCommandError(Reason error);
+Error FromRejection(Reason error);
 // etcd's words for the errors of alarms, of permissions and of the Auth service. Empty for all others.
 std::string_view AuthErrorText(Reason error);
 

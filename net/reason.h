@@ -29,6 +29,9 @@ std::optional<Reason> DecodeReason(std::uint32_t reason, std::uint32_t kind);
 // one code to many errors, so its texts are part of the protocol.
 std::optional<Error> ParseEtcdError(std::string_view text);
 
+// Begins the text of each error for a limit of a user.
+inline constexpr char kUserLimitError[] = "etcdserver: user limit exceeded: ";
+
 }  // namespace lockstep::net
 
 #endif  // LOCKSTEP_NET_REASON_H_

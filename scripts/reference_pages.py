@@ -201,6 +201,9 @@ def start_members(cluster: Cluster) -> None:
     for member in cluster:
         member.start(*tls, f'--backup-dir=backups-{member.id}', f'--listen-metrics=127.0.0.1:{member.spare_port}',
                      wait=False)
+    client = ['--cacert=ca.pem', '--cert=node.pem', '--key=node.key', '--timeout=60s']
+    cluster.ctl(*client, 'user', 'add', 'app', '--no-password')
+    cluster.ctl(*client, 'user', 'set-limits', 'app', '--bytes=1MiB')
 
 
 def metrics_page(build: Path) -> Iterator[str]:

@@ -41,12 +41,13 @@ std::uint64_t QueuedBytesOf(const ForwardedCommand& forwarded) {
 
 Admission::Admission(const ReplicaConfig& config, MemoryLedger* ledger, const raft::Node& node,
                      const kv::Machine& machine, const Readiness& readiness, const WriteGate& gate,
-                     Requests* requests)
+                     UserLimiter* users, Requests* requests)
     : config_(config),
       node_(node),
       machine_(machine),
       readiness_(readiness),
       gate_(gate),
+      users_(*users),
       requests_(*requests),
       shares_({.pending_requests_max = config.limits.pending_requests_max,
                .log_bytes_max = config.raft.uncommitted_bytes_max},
@@ -61,6 +62,10 @@ std::optional<Admitted> Admission::Admit(Request&& request, Instant now) {
           admitted.encoded.empty() ? ValidateRequest(admitted, config_.limits) : std::string();
       !problem.empty()) {
     result->refusal_ = {.reason = Reason::kInvalid, .text = std::move(problem)};
+    return result;
+  }
+  result->refusal_ = users_.Admit(admitted, now);
+  if (result->refusal_) {
     return result;
   }
   Cost cost = admitted.cost ? *admitted.cost : CostOf(admitted.body);

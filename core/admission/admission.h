@@ -23,6 +23,7 @@
 #include "core/admission/readiness.h"
 #include "core/admission/reservations.h"
 #include "core/admission/shares.h"
+#include "core/admission/user_limiter.h"
 #include "core/admission/write_gate.h"
 #include "core/replica.h"
 #include "core/replica/requests.h"
@@ -34,7 +35,7 @@ class Admission {
   // The arguments must outlive this.
   Admission(const ReplicaConfig& config, MemoryLedger* ledger, const raft::Node& node,
             const kv::Machine& machine, const Readiness& readiness, const WriteGate& gate,
-            Requests* requests);
+            UserLimiter* users, Requests* requests);
 
   // ---- See the functions of the same names in core/replica.h.
 
@@ -62,6 +63,7 @@ class Admission {
   bool ReserveResponse(RequestId id, const Reservations::Lane& lane, std::uint64_t bytes);
   Reservations& reservations() { return reservations_; }
   const Reservations& reservations() const { return reservations_; }
+  const UserLimiter& users() const { return users_; }
   // Call it after each step.
   void UpdateContention() { shares_.UpdateContention(); }
 
@@ -124,6 +126,7 @@ class Admission {
   const kv::Machine& machine_;
   const Readiness& readiness_;
   const WriteGate& gate_;
+  UserLimiter& users_;
   Requests& requests_;
   Shares shares_;
   Reservations reservations_;

@@ -26,12 +26,14 @@ bool MayKeepValues(const kv::TransactionView& transaction) {
 }  // namespace
 
 WriteGate::WriteGate(const ReplicaConfig& config, raft::Node* node, const kv::Machine& machine,
-                     const Checkpoints& checkpoints, const Footprint& footprint, Remedies remedies)
+                     const Checkpoints& checkpoints, const Footprint& footprint,
+                     const UserLimiter& users, Remedies remedies)
     : config_(config),
       node_(*node),
       machine_(machine),
       checkpoints_(checkpoints),
       footprint_(footprint),
+      users_(users),
       budget_(footprint.ledger().budget()),
       remedies_(std::move(remedies)),
       pacer_(config.backlog_bytes_max, config.raft.disk_stall_timeout) {}
@@ -62,7 +64,11 @@ WaitReason WriteGate::Close(WaitReason reason, bool holds_all) {
 }
 
 WriteGate::Outcome WriteGate::Propose(const kv::CommandView& command, const Bytes& payload,
-                                      Instant now) {
+                                      const kv::Credentials& credentials, Instant now) {
+  // This comes first, since a command that does not fit the index erases the history.
+  if (std::optional<Refusal> refusal = users_.CheckHistory(command, credentials)) {
+    return *std::move(refusal);
+  }
   const auto* const transact = std::get_if<kv::TransactView>(&command);
   const std::uint64_t growth = footprint_.ledger().has_limit() ? IndexGrowth::Of(command) : 0;
   const std::optional<bool> fits =
@@ -129,7 +135,7 @@ std::optional<bool> WriteGate::FitsIndex(std::uint64_t bytes, bool is_transactio
   return std::min(used, max) + bytes <= max + budget_.index_overshoot;
 }
 
-// An operator must be able to log in, to change a password, and to add a few users, in order to free the index.
+// An operator must be able to log in, to change a password, to set limits and to add a few users, in order to free the index.
 bool WriteGate::FitsUsers(const kv::CommandView& command) const {
   const auto* const change = std::get_if<kv::AuthChange>(&command);
   if (change == nullptr || change->action == kv::AuthChange::Action::kChangePassword ||

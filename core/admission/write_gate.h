@@ -14,6 +14,7 @@
 #include "core/admission/cost.h"
 #include "core/admission/footprint.h"
 #include "core/admission/index_growth.h"
+#include "core/admission/user_limiter.h"
 #include "core/admission/write_pacer.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
@@ -32,7 +33,8 @@ class WriteGate {
 
   // The references and `node` must outlive this.
   WriteGate(const ReplicaConfig& config, raft::Node* node, const kv::Machine& machine,
-            const Checkpoints& checkpoints, const Footprint& footprint, Remedies remedies);
+            const Checkpoints& checkpoints, const Footprint& footprint, const UserLimiter& users,
+            Remedies remedies);
 
   // Returns what all commands of this class wait for, at a leader or before they are forwarded.
   WaitReason WaitOf(RequestClass kind, Instant now) const;
@@ -42,7 +44,8 @@ class WriteGate {
   // Appends the command, whose encoding is `payload`. If that must wait, WaitOf() returns the same reason until it is
   // worth another attempt. REQUIRES: this node leads.
   using Outcome = std::variant<raft::LogPosition, WaitReason, Refusal>;
-  Outcome Propose(const kv::CommandView& command, const Bytes& payload, Instant now);
+  Outcome Propose(const kv::CommandView& command, const Bytes& payload,
+                  const kv::Credentials& credentials, Instant now);
 
   // ---- Checkpoints
 
@@ -103,6 +106,7 @@ class WriteGate {
   const kv::Machine& machine_;
   const Checkpoints& checkpoints_;
   const Footprint& footprint_;
+  const UserLimiter& users_;
   const Budget& budget_;
   Remedies remedies_;
   IndexGrowth growth_;

@@ -3,8 +3,12 @@
 #ifndef LOCKSTEP_CORE_KV_AUTH_TYPES_H_
 #define LOCKSTEP_CORE_KV_AUTH_TYPES_H_
 
+#include <array>
 #include <compare>
+#include <cstddef>
 #include <cstdint>
+#include <limits>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -44,7 +48,45 @@ struct Permission {
   friend bool operator==(const Permission&, const Permission&) = default;
 };
 
-// One change of etcd's Auth service. Fields that its action does not use are empty.
+// The limits that a user can have (docs/operate/tenants.md). The numbers are stored.
+enum class Limit : std::uint8_t {
+  kBytes = 1,
+  kKeys,
+  kLeases,
+  kWatches,
+  kRequestsPerSecond,
+  kWeight,
+};
+// As in flags, errors and metrics.
+inline constexpr std::array kLimitNames = {
+    "bytes", "keys", "leases", "watches", "requests-per-second", "weight"};
+static_assert(kLimitNames.size() == static_cast<std::size_t>(Limit::kWeight));
+inline const char* Name(Limit limit) { return kLimitNames.at(static_cast<std::size_t>(limit) - 1); }
+
+inline constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
+inline constexpr std::uint64_t kWeightMax = 100;
+
+using UserLimits = std::map<Limit, std::uint64_t>;
+inline std::uint64_t ValueOf(const UserLimits& limits, Limit limit) {
+  const auto found = limits.find(limit);
+  return found == limits.end() ? kNoLimit : found->second;
+}
+
+// A user's limits, with their use as one member sees it.
+struct UserUsage {
+  struct OfLimit {
+    Limit limit = Limit::kBytes;
+    std::uint64_t max = 0;
+    std::uint64_t used = 0;  // 0 for the weight
+    friend bool operator==(const OfLimit&, const OfLimit&) = default;
+  };
+  std::string user;
+  std::vector<OfLimit> limits = {};
+  std::uint64_t history_bytes = 0;  // of its keys, if it has a limit of bytes or of keys
+  friend bool operator==(const UserUsage&, const UserUsage&) = default;
+};
+
+// One change of users or roles. Fields that its action does not use are empty.
 struct AuthChange {
   enum class Action : std::uint8_t {
     kEnable = 1,
@@ -58,6 +100,7 @@ struct AuthChange {
     kDeleteRole,
     kGrantPermission,
     kRevokePermission,
+    kSetLimits,
   };
   Action action = Action::kEnable;
   std::string user = {};
@@ -65,6 +108,7 @@ struct AuthChange {
   std::string password_hash = {};
   bool no_password = false;  // for kAddUser: the user can only authenticate by certificate
   Permission permission = {};
+  UserLimits limits = {};  // kNoLimit removes one, and the others stay as they are
   friend bool operator==(const AuthChange&, const AuthChange&) = default;
 };
 
@@ -122,6 +166,7 @@ struct AuthQuery {
     kUser,          // the roles of `name`
     kRole,          // the permissions of `name`
     kPasswordHash,  // the hash of user `name`; for members only
+    kLimits,        // those of user `name`; without a name, of all users that have any
   };
   Kind kind = Kind::kStatus;
   std::string name = {};
@@ -132,6 +177,7 @@ struct AuthInfo {
   std::vector<std::string> names = {};
   std::vector<Permission> permissions = {};
   std::optional<std::string> password_hash = {};  // nullopt: the user has no password
+  std::vector<UserUsage> usage = {};
   friend bool operator==(const AuthInfo&, const AuthInfo&) = default;
 };
 

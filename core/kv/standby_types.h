@@ -40,8 +40,8 @@ struct StandbyCommand {
     kApply,
     kStage,  // like kApply, but the changes wait for the rest of their revision
     kEraseKeys,  // erases keys with all their versions; only while seeding, if the revision is compacted
-    kSetLeases,  // grants leases or changes their TTLs; a TTL of 0 removes a lease that has no keys
-    kSetAuth,    // replaces all users and roles
+    kSetLeases,  // grants leases or changes their TTLs and owners; a TTL of 0 removes a lease that has no keys
+    kSetAuth,  // replaces all users and roles
   };
   Action action = Action::kBarrier;
   // The command is refused unless its entry has this term, so what an earlier leader has prepared has no effect.

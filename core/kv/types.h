@@ -222,6 +222,7 @@ inline constexpr Revision kAdvanceRevisionMax = {std::uint64_t{1} << 46};
 struct GrantLease {
   LeaseId lease;  // 0: one that is free is chosen
   Duration time_to_live;
+  std::uint64_t owner = 0;  // see LeaseRow. It is not part of a client's command.
   friend bool operator==(const GrantLease&, const GrantLease&) = default;
 };
 struct RevokeLease {
@@ -309,6 +310,7 @@ struct LeaseRow {
   LeaseId lease;
   Duration time_to_live;
   ClusterTime renewed;
+  std::uint64_t owner = 0;  // LeaseOwnerOf() the user who has granted it; 0 if it has none
   friend bool operator==(const LeaseRow&, const LeaseRow&) = default;
 };
 
@@ -330,6 +332,7 @@ struct LeaseInfo {
   Duration time_to_live;
   ClusterTime ends;                    // unless it is renewed
   std::vector<std::string> keys = {};  // in their order, if they were asked for
+  std::uint64_t owner = 0;             // see LeaseRow
   friend bool operator==(const LeaseInfo&, const LeaseInfo&) = default;
 };
 

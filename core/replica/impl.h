@@ -15,6 +15,7 @@
 #include "core/admission/footprint.h"
 #include "core/admission/ledger.h"
 #include "core/admission/readiness.h"
+#include "core/admission/user_limiter.h"
 #include "core/admission/write_gate.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/revision_skip.h"
@@ -64,11 +65,12 @@ class Replica::Impl {
         watches_(config.watch_progress_interval, config.watch_limits,
                  {config.slice_units, config.load_bytes}, &loads_, &memory_),
         footprint_(config_, &memory_, node_, machine_, checkpoints_, watches_),
-        gate_(config_, &node_, machine_, checkpoints_, footprint_,
+        users_(node_, machine_, watches_, retention_),
+        gate_(config_, &node_, machine_, checkpoints_, footprint_, users_,
               {.erase_history = [this] { EraseHistory(); },
                .report_shortage = [this] { ReportShortage(); }}),
         readiness_(node_, machine_, digests_, gate_),
-        admission_(config_, &memory_, node_, machine_, readiness_, gate_, &requests_),
+        admission_(config_, &memory_, node_, machine_, readiness_, gate_, &users_, &requests_),
         reads_(config.read_bytes_max, config.read_and_index_bytes_max,
                {config.slice_units, config.load_bytes, config.large_read_bytes}, &admission_,
                &loads_, &leases_.table()),
@@ -476,6 +478,7 @@ class Replica::Impl {
   CommitNotice commit_notice_;
   Watches watches_;
   Footprint footprint_;
+  UserLimiter users_;
   WriteGate gate_;
   Readiness readiness_;
   Admission admission_;

@@ -228,7 +228,7 @@ WriteGate::Outcome Replica::Impl::Propose(const kv::CommandView& command, const 
       return Refusal{.reason = Reason::kInvalid, .text = std::move(conflict)};
     }
   }
-  WriteGate::Outcome outcome = gate_.Propose(command, payload, now);
+  WriteGate::Outcome outcome = gate_.Propose(command, payload, credentials, now);
   if (const auto* const position = std::get_if<raft::LogPosition>(&outcome)) {
     leases_.Proposed(command, position->index, node_, machine_);
     if (transact != nullptr) {

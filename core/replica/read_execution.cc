@@ -65,17 +65,20 @@ std::uint64_t PayloadOfSessions(const std::vector<kv::SessionInfo>& sessions) {
 
 std::uint64_t PayloadOfLeases(const std::vector<kv::LeaseInfo>& leases) {
   std::uint64_t bytes = 0;
-  for (const auto& [lease, time_to_live, ends, keys] : leases) {
+  for (const auto& [lease, time_to_live, ends, keys, owner] : leases) {
     bytes += kNumberPayloadBytes + PayloadOfStrings(keys);  // a list has only the IDs
   }
   return bytes;
 }
 
 std::uint64_t PayloadOfAuth(const kv::AuthInfo& info) {
-  const auto& [is_enabled, revision, names, permissions, password_hash] = info;
+  const auto& [is_enabled, revision, names, permissions, password_hash, usage] = info;
   std::uint64_t bytes = PayloadOfStrings(names) + (password_hash ? password_hash->size() : 0);
   for (const auto& [key, end, type] : permissions) {
     bytes += key.size() + end.size();
+  }
+  for (const auto& [user, limits, history_bytes] : usage) {
+    bytes += (1 + 3 * limits.size()) * kNumberPayloadBytes;  // `names` has the user
   }
   return bytes;
 }
@@ -84,8 +87,8 @@ std::uint64_t PayloadOfAuth(const kv::AuthInfo& info) {
 
 kv::Task<std::optional<Reason>> ExecuteRead(const Read& read, ClusterTime lease_expiry,
                                             const kv::Machine& machine,
-                                            const RenewalTable& renewals, kv::Work& work,
-                                            ReadResult* result) {
+                                            const RenewalTable& renewals, const UserLimiter& users,
+                                            kv::Work& work, ReadResult* result) {
   const kv::Store& store = machine.store();
   std::optional<Reason> error;
   work.CountItem();
@@ -93,7 +96,15 @@ kv::Task<std::optional<Reason>> ExecuteRead(const Read& read, ClusterTime lease_
     const kv::Auth::ResultSize size = machine.auth().SizeOfResult(*read.auth);
     work.Spend(size.strings);
     co_await work.ReserveMemory(size.bytes + size.strings * kv::kElementMemoryBytes);
-    co_return machine.auth().Read(*read.auth, &result->auth);
+    error = machine.auth().Read(*read.auth, &result->auth);
+    if (read.auth->kind == kv::AuthQuery::Kind::kLimits) {
+      for (const std::string& user : result->auth.names) {
+        co_await work.Pause();
+        work.CountItem();
+        result->auth.usage.push_back(users.UsageOf(user, work));
+      }
+    }
+    co_return error;
   }
   if (read.range) {
     error = store.Refuses(*read.range, work.revision());

@@ -5,6 +5,7 @@
 
 #include <optional>
 
+#include "core/admission/user_limiter.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/work.h"
@@ -17,8 +18,8 @@ namespace lockstep {
 // `lease_expiry` is the leader's for Read::lease. The arguments must outlive the task.
 kv::Task<std::optional<Reason>> ExecuteRead(const Read& read, ClusterTime lease_expiry,
                                             const kv::Machine& machine,
-                                            const RenewalTable& renewals, kv::Work& work,
-                                            ReadResult* result);
+                                            const RenewalTable& renewals, const UserLimiter& users,
+                                            kv::Work& work, ReadResult* result);
 
 }  // namespace lockstep
 

@@ -178,6 +178,7 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.disk = disk_;
   status.room_left = reserve_.left();
   status.alarms = machine_.auth().alarms();
+  status.has_limited_users = !machine_.auth().limited_users().empty();
   status.standby = machine_.standby().state();
   status.data_bytes = machine_.store().history().live_bytes();
   status.index_bytes = footprint_.IndexBytes();

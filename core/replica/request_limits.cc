@@ -2,6 +2,7 @@
 
 #include <variant>
 
+#include "core/kv/auth/limits.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/hosted_machine.h"
@@ -204,7 +205,11 @@ std::string Check(const kv::RevokeLease&, const Limits&) { return {}; }
 
 std::string Check(const kv::RenewLease&, const Limits&) { return {}; }
 
-std::string Check(const kv::AuthChange&, const Limits&) { return {}; }
+std::string Check(const kv::AuthChange& change, const Limits&) {
+  return change.action == kv::AuthChange::Action::kSetLimits
+             ? kv::ValidateLimits(change.user, change.limits)
+             : std::string();
+}
 
 std::string Check(const kv::LogIn& request, const Limits&) {
   return request.time_to_live <= Duration() ? "the token's TTL must be positive" : "";

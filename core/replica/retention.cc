@@ -31,18 +31,25 @@ std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
     expired_ = std::max(expired_, Revision{newest - std::min(newest, revisions_)});
   }
   Revision due = expired_;
+  // As on the disk, history may use half of the free memory. Paginated reads could not finish without history.
+  const std::uint64_t index_left =
+      index_bytes_ -
+      std::min<std::uint64_t>(index_bytes_, history.reserved_bytes() + other_index_bytes);
+  const auto is_too_large = [&](std::uint64_t factor) {
+    const std::uint64_t bytes = factor * history.past_bytes();
+    return bytes > (bytes_ == 0 ? free_bytes / 2 : std::min(bytes_, free_bytes / 2)) ||
+           (index_left < factor * (index_bytes_ / 8) && bytes > index_left / 2);
+  };
+  const std::uint64_t past_versions = history.version_count() - history.size();
+  is_history_scarce_ =
+      is_too_large(2) || (index_bytes_ != 0 && past_versions != 0 &&
+                          history.bytes() / history.version_count() * past_versions > index_left);
   // During a sweep, past_bytes() still includes compacted versions.
   if (!history.is_sweeping() && history.past_bytes() > 0) {
     const std::uint64_t revisions = machine.revision().value - history.compacted().value;
-    // As on the disk, history may use half of the free memory. Paginated reads could not finish without history.
-    const std::uint64_t index_left =
-        index_bytes_ -
-        std::min<std::uint64_t>(index_bytes_, history.reserved_bytes() + other_index_bytes);
     if (free_bytes == 0) {
       due = machine.revision();
-    } else if (history.past_bytes() >
-                   (bytes_ == 0 ? free_bytes / 2 : std::min(bytes_, free_bytes / 2)) ||
-               (index_left < index_bytes_ / 8 && history.past_bytes() > index_left / 2)) {
+    } else if (is_too_large(1)) {
       // Compact the oldest quarter. If that is not enough, the next one follows.
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
     }

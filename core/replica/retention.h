@@ -36,6 +36,9 @@ class Retention {
   // Returns true if lack of space, rather than age or count, made DueCompaction() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }
 
+  // Whether the history was half as large as it may be, at the last DueCompaction().
+  bool is_history_scarce() const { return is_history_scarce_; }
+
   std::size_t size() const { return marks_.size(); }
 
  private:
@@ -55,6 +58,7 @@ class Retention {
   Revision expired_;   // by age or count; it stays due until a leader has compacted it
   Revision proposed_;  // the last result of DueCompaction()
   Instant proposed_at_;
+  bool is_history_scarce_ = false;
 };
 
 }  // namespace lockstep

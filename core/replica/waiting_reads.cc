@@ -499,7 +499,7 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->task = awaited->reserves_result
                         ? ReserveResult(awaited->read, machine, running->work)
                         : ExecuteRead(awaited->read, awaited->lease_expiry, machine, *renewals_,
-                                      running->work, &running->result);
+                                      admission_.users(), running->work, &running->result);
   }
   running->result.now = now;
   const bool is_admitted = Admit(id, *awaited, *running, requests);

@@ -25,7 +25,7 @@ constexpr std::uint64_t kWatchBytes = 1024;
 // A watch with long keys counts as several. It and the index of watches each have a copy of them.
 std::uint64_t MemoryOfWatch(const kv::KeyRange& keys, std::string_view user) {
   return std::max<std::uint64_t>(
-      kWatchBytes, kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()) + user.size());
+      kWatchBytes, kWatchBytes / 2 + 3 * (keys.key.size() + keys.end.size()) + 2 * user.size());
 }
 
 // Empty if the watch was created without a user.
@@ -121,6 +121,11 @@ std::size_t Watches::stream_count() const {
   return streams_.size() + static_cast<std::size_t>(std::ranges::count_if(held_, is_new));
 }
 
+std::uint64_t Watches::CountOf(std::string_view user) const {
+  const auto found = counts_.find(user);
+  return found == counts_.end() ? 0 : found->second;
+}
+
 bool Watches::has_starved_watch() const {
   return std::ranges::any_of(awaiting_memory_, [this](const auto& each) {
     const Stream& stream = *watches_.at(each.second)->stream;
@@ -190,6 +195,12 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   if (request.id != 0 && stream.watches.count(request.id) != 0) {
     return refuse(WatchRefused::Reason::kIdTaken);
   }
+  if (const kv::UserRow* const limited = machine.auth().FindLimited(request.credentials);
+      limited != nullptr &&
+      CountOf(limited->name) >= ValueOf(limited->limits, kv::Limit::kWatches)) {
+    return Send(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(),
+                                     Reason::kWatchesLimit});
+  }
   const std::uint64_t watches_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
   const std::string_view user = authorizer.sender().name;
   if (stream.watches.size() >= kWatchesOfStreamMax ||
@@ -204,6 +215,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   // A watch outlives its token, for as long as its user has the permission.
   if (!user.empty()) {
     watch->request.credentials = {kv::Credentials::Proof::kCertificate, std::string(user)};
+    ++counts_[std::string(user)];
   }
   watch->id = request.id;
   if (request.id == 0) {
@@ -308,6 +320,10 @@ void Watches::Erase(Watch& watch) {
   bytes_ -= MemoryOfWatch(watch.request.keys, UserOfWatch(watch.request));
   watch.stream->watches.erase(watch.id);
   by_user_.erase({UserOfWatch(watch.request), watch.number});
+  if (const auto count = counts_.find(UserOfWatch(watch.request));
+      count != counts_.end() && --count->second == 0) {
+    counts_.erase(count);
+  }
   auto erased = watches_.extract(watch.number);
   if (fan_out_ != nullptr) {
     watch.state = Watch::State::kErased;

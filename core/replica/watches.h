@@ -11,10 +11,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -70,6 +72,7 @@ class Watches {
   // Whether a watch waits only because other streams have not delivered their large responses.
   bool has_starved_watch() const;
   std::size_t size() const { return watches_.size(); }
+  std::uint64_t CountOf(std::string_view user) const;
   std::size_t unsynced_count() const { return watches_.size() - synced_count_; }
   // The memory of the watches and of their index of the history, without their events.
   std::uint64_t bytes() const { return bytes_ + change_index_.bytes(); }
@@ -187,7 +190,8 @@ class Watches {
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number
   std::map<std::pair<std::string_view, std::uint64_t>, Watch*>
-      by_user_;  // their requests hold the names
+      by_user_;                                               // their requests hold the names
+  std::map<std::string, std::uint64_t, std::less<>> counts_;  // by user
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;
 

@@ -370,6 +370,27 @@ Outcome<v1::UsageResponse> Client::Usage(const std::string& endpoint,
                                        options);
 }
 
+Outcome<v1::SetLimitsResponse> Client::SetLimits(const v1::SetLimitsRequest& request,
+                                                 CallOptions options) {
+  return InvokeAtLeader<v1::SetLimitsResponse>(
+      *caller_, {"/lockstep.v1.Limits/SetLimits", Idempotency::kIdempotent, IsUnsupported}, request,
+      options);
+}
+
+Outcome<v1::GetLimitsResponse> Client::GetLimits(const std::string& user,
+                                                 const std::string& endpoint, CallOptions options) {
+  constexpr char kPath[] = "/lockstep.v1.Limits/GetLimits";
+  v1::GetLimitsRequest request;
+  request.set_user(user);
+  request.set_serializable(!endpoint.empty());
+  if (!endpoint.empty()) {
+    return CallMember<v1::GetLimitsResponse>(*caller_, endpoint, kPath, request, options);
+  }
+  Caller::Call call(*caller_, options, Caller::Route::kAnyMember);
+  return caller_->Invoke<v1::GetLimitsResponse>(
+      call, {kPath, Idempotency::kReadOnly, IsUnsupported}, request);
+}
+
 Outcome<v1::ActivityResponse> Client::Activity(const std::string& endpoint, CallOptions options) {
   return CallMember<v1::ActivityResponse>(*caller_, endpoint, "/lockstep.v1.Inspect/GetActivity",
                                           v1::ActivityRequest(), options);

@@ -140,7 +140,7 @@ std::optional<Error> Lock::AwaitTurn(const StopConditions& stop) {
     }
     const pb::TxnResponse& response = outcome.value();
     if (!response.succeeded()) {
-      return FromCommandError(Reason::kKeyNotFound);
+      return FromRejection(Reason::kKeyNotFound);
     }
     const std::int64_t revision = response.header().revision();
     if (const pb::RangeResponse& ahead = response.responses(0).response_range();

@@ -11,8 +11,8 @@ peer_pb = custom_target('peer_pb', input : 'peer.proto', output : ['peer.pb.cc',
 # The messages of the services, which need no gRPC. What a client speaks is installed with the library.
 service_pb = []
 service_headers = []
-foreach base : ['kv', 'cluster', 'inspect', 'standby', 'forming', 'health']
-  is_public = with_grpc and base in ['kv', 'cluster', 'inspect', 'standby']
+foreach base : ['kv', 'cluster', 'inspect', 'limits', 'standby', 'forming', 'health']
+  is_public = with_grpc and base in ['kv', 'cluster', 'inspect', 'limits', 'standby']
   messages = custom_target(base + '_pb', input : base + '.proto', output : [base + '.pb.cc', base + '.pb.h'],
     depfile : base + '.pb.d', command : [protoc, protoc_args, 'net/proto/' + base + '.proto'],
     install : is_public, install_dir : [false, public_headers / 'net/proto'], install_tag : [false, 'devel'])

@@ -208,6 +208,7 @@ namespace lockstep::sim {
   PROBE(kRequestPermitted, "request permitted by a role") \
   PROBE(kRequestDenied, "request denied") \
   PROBE(kWatchRevoked, "watch ended by a revocation") \
+  PROBE(kRefusedByUserLimit, "request refused by a limit of its user") \
   PROBE(kRefusedByAlarm, "write refused by an alarm") \
   PROBE(kBackupWritten, "scheduled backup written") \
   PROBE(kBackupsRotated, "shared backup directory rotated") \

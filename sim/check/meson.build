@@ -28,6 +28,7 @@ sim_src += files(
   'model/majorities.cc',
   'model/memory_need.cc',
   'model/model_auth.cc',
+  'model/model_limits.cc',
   'model/model_machine.cc',
   'model/model_sessions.cc',
   'model/model_store.cc',

@@ -308,7 +308,8 @@ class RecoveryDrill : public OfflineDrill {
   // Each lease keeps its keys. Its holder may have renewed it at members that are lost.
   void CheckLeases(const kv::Machine& machine) const {
     for (const kv::LeaseRow& row : old_contents_.leases) {
-      kv::LeaseInfo expected{.lease = row.lease, .time_to_live = row.time_to_live};
+      kv::LeaseInfo expected{
+          .lease = row.lease, .time_to_live = row.time_to_live, .owner = row.owner};
       for (const auto& [key, key_value] : old_keys_) {
         if (key_value.lease == row.lease) {
           expected.keys.push_back(key);

@@ -268,7 +268,8 @@ class RestoreDrill : public OfflineDrill {
     std::map<LeaseId, kv::LeaseInfo> leases;
     for (const auto& [id, lease] : model_.store().leases()) {
       leases[id] = {.lease = id,
-                    .time_to_live = Seconds((lease.time_to_live.ns - 1) / Seconds(1).ns + 1)};
+                    .time_to_live = Seconds((lease.time_to_live.ns - 1) / Seconds(1).ns + 1),
+                    .owner = lease.owner};
     }
     for (const auto& [key, value] : model_.store().At(DataRevision())) {
       if (value.lease != LeaseId()) {
@@ -426,7 +427,7 @@ class RestoreDrill : public OfflineDrill {
     if (differs) {
       const LeaseId lease{random().Next() >> 1 | 1};
       buckets[etcd_files::kLeaseBucket][etcd_files::BigEndian(lease.value)] =
-          etcd_files::LeaseRecord(lease, Seconds(5));
+          etcd_files::LeaseRecord({lease, Seconds(5)});
     }
     const std::unique_ptr<OfflineDrill> other = RestoreOtherMember(
         options_.members.members.rbegin()->first, WithHash(server::bolt::BytesOf(buckets)));

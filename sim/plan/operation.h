@@ -65,6 +65,7 @@ enum class ClientAction : std::uint8_t {
   kLastingClient,
   kHeldLease,
   kResumeWatches,
+  kAuthTenant,
 };
 
 // A busy client queues the operation.

@@ -141,7 +141,8 @@ const std::vector<SettingField>& SettingFields() {
        "Interval of scheduled backups, which need `node_tasks`; 0: they are off.",
        &Settings::backup_interval_us, 0, kMany},
       {"auth",
-       "Above 0 the run has users and roles, and all clients but `auth-admin`, `auth-user` and "
+       "Above 0 the run has users and roles, and all clients but `auth-admin`, `auth-user`, "
+       "`auth-tenant` and "
        "`alarm` are root. 1: members have peer certificates; 2: they have none, so no machine "
        "joins.",
        &Settings::auth, 0, 2},

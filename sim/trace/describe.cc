@@ -257,7 +257,7 @@ std::string BodyText(const kv::AuthChanged&) { return "done"; }
 std::string BodyText(const kv::TokenIssued&) { return "done"; }
 std::string BodyText(const kv::AlarmSet&) { return "done"; }
 std::string BodyText(const kv::StandbyChanged&) { return "done"; }
-std::string BodyText(Reason error) { return "error: " + net::FromCommandError(error).text; }
+std::string BodyText(Reason error) { return "error: " + net::FromRejection(error).text; }
 
 template <class... Bodies>
 std::string VariantText(const std::variant<Bodies...>& any) {

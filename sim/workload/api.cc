@@ -49,6 +49,8 @@ std::vector<ActionRow> ApiActions() {
              "Script: changes users and roles."),
       script(ClientAction::kAuthUser, "auth-user", ActAsUser,
              "Script: generated calls with a token, a certificate or no credentials."),
+      script(ClientAction::kAuthTenant, "auth-tenant", ActAsTenant,
+             "Script: generated calls of a new user with limits."),
       script(ClientAction::kAlarm, "alarm", RaiseAlarm,
              "Script: raises an alarm, writes, and disarms it."),
       script(ClientAction::kResumeWatches, "resume-watches", ResumeWatches,

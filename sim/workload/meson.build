@@ -24,6 +24,7 @@ sim_cold_src += files(
   'scripts/library_lock_scripts.cc',
   'scripts/lock_scripts.cc',
   'scripts/maintenance_scripts.cc',
+  'scripts/tenant_script.cc',
   'scripts/watch_scripts.cc',
   'store.cc',
   'user/user.cc',

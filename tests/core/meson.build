@@ -1,5 +1,6 @@
 core_test_src = files(
   'base/compiler_test.cc', 'base/parsing_test.cc', 'base/random_test.cc', 'kv/auth_test.cc', 'kv/hosted_machine_test.cc',
+  'kv/user_limits_test.cc',
   'raft/failover_test.cc', 'raft/foreign_nodes_test.cc', 'raft/membership_test.cc', 'raft/mixed_cluster_test.cc',
   'raft/partial_partition_test.cc', 'raft/priority_test.cc', 'raft/raft_cluster.cc', 'raft/raft_log_test.cc',
   'raft/raft_paper_test.cc', 'raft/raft_replication_test.cc', 'raft/slow_link_test.cc',

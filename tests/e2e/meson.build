@@ -13,10 +13,10 @@ python_tests = {
     'stalled member', 'standby', 'standby etcd', 'two clusters', 'value files'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'causes', 'ctl', 'ctl cert', 'ctl import', 'ctl lock',
     'doctor', 'health', 'inspect', 'next steps', 'programs', 'text'],
-  'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages'],
+  'docs' : ['api page', 'data model page', 'library pages', 'manual', 'reference pages', 'tenants page'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files', 'member list'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'copy protection', 'diagnostics',
-    'floods', 'jwt', 'origins', 'peer secret', 'private files', 'tls', 'tls layouts', 'waiting calls'],
+    'floods', 'jwt', 'origins', 'peer secret', 'private files', 'tls', 'tls layouts', 'user limits', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
     'serve pytest', 'serve report', 'serve search', 'serve stand in'],
 }

@@ -25,7 +25,7 @@ Error NotLeader(const std::string& leader_address) {
 }
 Error Dropped() { return FromRefusal({Reason::kDropped, {}, "overwritten"}, ""); }
 Error Overloaded() { return FromRefusal({Reason::kOverloaded, {}, "full"}, ""); }
-Error UnknownSession() { return FromCommandError(Reason::kUnknownSession); }
+Error UnknownSession() { return FromRejection(Reason::kUnknownSession); }
 
 class ClientTest : public testing::Test {
  protected:

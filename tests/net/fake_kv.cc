@@ -92,11 +92,11 @@ grpc::ServerUnaryReactor* FakeNode::Put(grpc::CallbackServerContext* context,
     const v1::Session& session = request->session();
     const auto open = cluster_->sessions.find(session.id());
     if (open == cluster_->sessions.end()) {
-      return FromCommandError(Reason::kUnknownSession);
+      return FromRejection(Reason::kUnknownSession);
     }
     open->second = std::max(open->second, session.acknowledged());
     if (session.sequence() <= open->second) {
-      return FromCommandError(Reason::kAcknowledged);
+      return FromRejection(Reason::kAcknowledged);
     }
     auto [reply, is_new] = cluster_->replies.try_emplace({session.id(), session.sequence()});
     if (is_new) {

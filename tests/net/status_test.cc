@@ -32,12 +32,12 @@ std::vector<Row> Table() {
       {FromRefusal({Reason::kDropped, {}, "overwritten"}, ""), StatusCode::ABORTED, true},
       {FromRefusal({Reason::kTimedOut, {}, "deposed"}, ""), StatusCode::UNKNOWN, false},
       {FromRefusal({Reason::kNoSpace, {}, "no space"}, ""), StatusCode::RESOURCE_EXHAUSTED, true},
-      {FromCommandError(Reason::kUnknownSession), StatusCode::FAILED_PRECONDITION, true},
-      {FromCommandError(Reason::kAcknowledged), StatusCode::FAILED_PRECONDITION, true},
-      {FromCommandError(Reason::kTooManyUnacknowledged), StatusCode::RESOURCE_EXHAUSTED, true},
-      {FromCommandError(Reason::kTooManySessions), StatusCode::RESOURCE_EXHAUSTED, true},
-      {FromCommandError(Reason::kUndecodable), StatusCode::UNIMPLEMENTED, true},
-      {FromCommandError(Reason::kLeaseNotFound), StatusCode::INVALID_ARGUMENT, true},
+      {FromRejection(Reason::kUnknownSession), StatusCode::FAILED_PRECONDITION, true},
+      {FromRejection(Reason::kAcknowledged), StatusCode::FAILED_PRECONDITION, true},
+      {FromRejection(Reason::kTooManyUnacknowledged), StatusCode::RESOURCE_EXHAUSTED, true},
+      {FromRejection(Reason::kTooManySessions), StatusCode::RESOURCE_EXHAUSTED, true},
+      {FromRejection(Reason::kUndecodable), StatusCode::UNIMPLEMENTED, true},
+      {FromRejection(Reason::kLeaseNotFound), StatusCode::INVALID_ARGUMENT, true},
       {InvalidError("keys is empty"), StatusCode::INVALID_ARGUMENT, true},
       {OverloadedError("queue"), StatusCode::RESOURCE_EXHAUSTED, true},
       {ShuttingDownError(), StatusCode::UNAVAILABLE, true},
@@ -98,7 +98,7 @@ TEST(EtcdErrorTest, WhatIsCertain) {
   };
   EXPECT_EQ(
       error(StatusCode::kOutOfRange, "etcdserver: mvcc: required revision has been compacted"),
-      FromCommandError(Reason::kCompacted));
+      FromRejection(Reason::kCompacted));
   EXPECT_FALSE(error(StatusCode::kUnavailable,
                      "etcdserver: request timed out, possibly due to connection lost")
                    .certain);

@@ -19,7 +19,8 @@ const char* NameOf(AuthChange::Action action) {
                                           "role-add",
                                           "role-delete",
                                           "role-grant-permission",
-                                          "role-revoke-permission"};
+                                          "role-revoke-permission",
+                                          "user-set-limits"};
   return kActions.at(static_cast<std::size_t>(action) - 1);
 }
 
@@ -53,6 +54,10 @@ void AuditCommand(const CommandView& command, Revision revision, Index index, st
     record.action = NameOf(change->action);
     record.subject = change->user.empty() ? change->role : change->user;
     record.detail = change->user.empty() ? "" : change->role;
+    for (const auto& [limit, value] : change->limits) {
+      record.detail += (record.detail.empty() ? "" : " ") + std::string(Name(limit)) + "=" +
+                       (value == kNoLimit ? "none" : std::to_string(value));
+    }
     if (const Permission& permission = change->permission; !permission.key.empty()) {
       const bool grants = change->action == AuthChange::Action::kGrantPermission;
       record.detail = (grants ? kTypes.at(static_cast<std::size_t>(permission.type)) : "") +

@@ -69,6 +69,9 @@ std::uint64_t MemoryOfGrant(const Permission& permission) {
   return 2 * (sizeof(Permission) + permission.key.size() + permission.end.size()) + 32;
 }
 
+// With a member's counts of the user's requests and leases.
+std::uint64_t MemoryOfLimits(std::string_view name) { return 768 + 2 * name.size(); }
+
 std::uint64_t MemoryOfInterval(std::size_t key_bytes) {
   return sizeof(KeySet::Interval) + key_bytes + 16;
 }
@@ -152,6 +155,17 @@ const UserRow* Auth::FindUser(std::string_view name) const {
   return found == users_.end() ? nullptr : &found->second.row;
 }
 
+const UserRow* Auth::ResolveLimited(const Credentials& credentials) const {
+  const std::string_view name = Resolve(credentials).name;
+  return limited_users_.contains(name) ? FindUser(name) : nullptr;
+}
+
+std::span<const KeySet::Interval> Auth::WritableBy(std::string_view role) const {
+  const auto found = roles_.find(role);
+  return found == roles_.end() ? std::span<const KeySet::Interval>()
+                               : found->second.writable.intervals();
+}
+
 // A range may need the adjoining intervals of several roles.
 bool Auth::Permits(std::string_view user, Permission::Type type, std::string_view key,
                    std::string_view end) const {
@@ -198,6 +212,12 @@ std::uint64_t Auth::LastRevocationOf(std::string_view name) const {
 void Auth::Derive(User& user) {
   std::uint64_t bytes = MemoryOfNamed(user.row.name, user.row.password_hash);
   for (const std::string& role : user.row.roles) bytes += MemoryOfGrant(role);
+  if (user.row.limits.empty()) {
+    limited_users_.erase(user.row.name);
+  } else {
+    limited_users_.insert(user.row.name);
+    bytes += MemoryOfLimits(user.row.name);
+  }
   bytes_ += bytes - std::exchange(user.bytes, bytes);
 }
 
@@ -230,6 +250,11 @@ std::uint64_t Auth::GrowthOf(const AuthChange& change) {
       return 2 * change.password_hash.size();
     case Action::kGrantRole:
       return MemoryOfGrant(change.role);
+    case Action::kSetLimits:
+      return std::ranges::all_of(change.limits,
+                                 [](const auto& each) { return each.second == kNoLimit; })
+                 ? 0
+                 : MemoryOfLimits(change.user);
     case Action::kAddRole:
       return MemoryOfNamed(change.role);
     case Action::kGrantPermission:
@@ -312,6 +337,7 @@ std::optional<Reason> Auth::ChangeUser(const AuthChange& change) {
     RemoveTokensOf(user.name);
     rows_.Erase(RowIdOfNamed(user));
     bytes_ -= found->second.bytes;
+    limited_users_.erase(user.name);
     users_.erase(found);
     RecordRevocation();
     BumpRevision();
@@ -321,6 +347,9 @@ std::optional<Reason> Auth::ChangeUser(const AuthChange& change) {
     RemoveTokensOf(user.name);
     user.password_hash = user.no_password ? "" : change.password_hash;
     user.password_revision = state_.revision + 1;
+  } else if (change.action == Action::kSetLimits) {
+    for (const auto& [limit, value] : change.limits) user.limits[limit] = value;
+    std::erase_if(user.limits, [](const auto& each) { return each.second == kNoLimit; });
   } else if (change.action == Action::kGrantRole) {
     if (change.role != kRoot && !roles_.contains(change.role)) return Reason::kRoleNotFound;
     if (has_role) return std::nullopt;
@@ -416,6 +445,7 @@ std::optional<Reason> Auth::ReplaceUsersAndRoles(const AuthRows& rows, Index las
   last_revocation_ = next->last_revocation_;
   users_ = std::move(next->users_);
   roles_ = std::move(next->roles_);
+  limited_users_ = std::move(next->limited_users_);
   rows_.Put(ToRow(state_));
   put_all(users_);
   put_all(roles_);
@@ -452,6 +482,12 @@ Auth::ResultSize Auth::SizeOfResult(const AuthQuery& query) const {
         }
       }
       break;
+    case kLimits:
+      // A user's limits take as much as several names.
+      if (query.name.empty()) std::ranges::for_each(limited_users_, add);
+      if (limited_users_.contains(query.name)) add(query.name);
+      size.strings *= kLimitNames.size();
+      break;
     case kStatus:
     case kRequireUser:
     case kRequireRoot:
@@ -480,6 +516,14 @@ std::optional<Reason> Auth::Read(const AuthQuery& query, AuthInfo* info) const {
       info->permissions = {{"", std::string(kNoEnd), Permission::Type::kReadWrite}};
     } else {
       info->permissions = role->second.row.permissions;
+    }
+  } else if (query.kind == Kind::kLimits) {
+    if (query.name.empty()) {
+      info->names = {limited_users_.begin(), limited_users_.end()};
+    } else if (user == nullptr) {
+      return Reason::kUserNotFound;
+    } else if (!user->limits.empty()) {
+      info->names = {user->name};
     }
   } else if (query.kind == Kind::kPasswordHash) {
     if (!is_enabled()) return Reason::kAuthNotEnabled;

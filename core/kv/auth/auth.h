@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -49,6 +50,7 @@ class KeySet {
 
   // Returns the interval that contains `key`, or null.
   const Interval* Find(std::string_view key) const;
+  std::span<const Interval> intervals() const { return intervals_; }
   // The memory of the intervals.
   std::uint64_t bytes() const;
 
@@ -78,6 +80,14 @@ class Auth {
   // Returns the last-ending interval of the user's roles that contains `key`, or null.
   const KeySet::Interval* FindPermitted(std::string_view user, Permission::Type type,
                                         std::string_view key) const;
+  // Returns the ascending intervals that a role other than root lets its users write.
+  std::span<const KeySet::Interval> WritableBy(std::string_view role) const;
+  // The names of the users that have limits.
+  const std::set<std::string, std::less<>>& limited_users() const { return limited_users_; }
+  // Returns the sender if limits apply to it, or else null. None do while authentication is disabled.
+  const UserRow* FindLimited(const Credentials& credentials) const {
+    return limited_users_.empty() || !is_enabled() ? nullptr : ResolveLimited(credentials);
+  }
   // The auth revision of the last change that may have taken a permission from anybody; or from this user, who has lost
   // all if it does not exist. Only this member's memory has these. Loaded users count as changed.
   std::uint64_t last_revocation() const { return last_revocation_; }
@@ -132,6 +142,7 @@ class Auth {
     std::uint64_t bytes = 0;
   };
 
+  const UserRow* ResolveLimited(const Credentials& credentials) const;
   std::optional<Reason> Enable();
   void Disable();
   std::optional<Reason> ChangeUser(const AuthChange& change);
@@ -151,6 +162,7 @@ class Auth {
   AuthRow state_;
   ByName<User> users_;
   ByName<Role> roles_;
+  std::set<std::string, std::less<>> limited_users_;
   std::map<Index, TokenRow> tokens_;
   std::set<std::pair<ClusterTime, Index>> expiries_;  // one for each token
   std::map<Alarm, Index> alarms_;

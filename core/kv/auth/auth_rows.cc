@@ -4,6 +4,7 @@
 #include <functional>
 #include <string_view>
 
+#include "core/kv/auth/limits.h"
 #include "core/kv/format/canonical_reader.h"
 #include "core/kv/format/canonical_writer.h"
 #include "core/kv/format/tables.h"
@@ -25,8 +26,11 @@ bool ParseContent(CanonicalReader in, UserRow& user) {
   if (!in.Flag(Fields::kNoPasswordFieldNumber, user.no_password)) return false;
   user.password_revision = in.Number(Fields::kPasswordRevisionFieldNumber);
   while (const auto role = in.Present(Fields::kRolesFieldNumber)) user.roles.emplace_back(*role);
-  return in.Done() && std::adjacent_find(user.roles.begin(), user.roles.end(),
-                                         std::greater_equal<>()) == user.roles.end();
+  const std::optional<UserLimits> limits = DecodeLimits(in.Bytes(Fields::kLimitsFieldNumber));
+  user.limits = limits.value_or(UserLimits());
+  return limits.has_value() && in.Done() &&
+         std::adjacent_find(user.roles.begin(), user.roles.end(), std::greater_equal<>()) ==
+             user.roles.end();
 }
 
 bool ParseContent(CanonicalReader in, Permission& permission) {
@@ -78,6 +82,7 @@ void WriteContent(const UserRow& row, Out* out) {
       .Number(Fields::kNoPasswordFieldNumber, row.no_password ? 1 : 0)
       .Number(Fields::kPasswordRevisionFieldNumber, row.password_revision);
   for (const std::string& role : row.roles) writer.Present(Fields::kRolesFieldNumber, role);
+  writer.Bytes(Fields::kLimitsFieldNumber, EncodeLimits(row.limits));
 }
 
 template <class Out>

@@ -30,6 +30,7 @@ struct UserRow {
   bool no_password = false;
   std::uint64_t password_revision = 0;  // the auth revision of the password; 0 if unknown
   std::vector<std::string> roles = {};  // ascending
+  UserLimits limits = {};               // none is kNoLimit
   friend bool operator==(const UserRow&, const UserRow&) = default;
 };
 

@@ -103,9 +103,10 @@ Denial Authorizer::Check(const AuthQuery& query) const {
   }
   if (query.kind == Kind::kPasswordHash) return RequireMember();
   const UserRow* const user = auth_.FindUser(sender_.name);
-  const bool is_own = (query.kind == Kind::kUser && query.name == sender_.name) ||
-                      (query.kind == Kind::kRole && user != nullptr &&
-                       std::binary_search(user->roles.begin(), user->roles.end(), query.name));
+  const bool is_own =
+      ((query.kind == Kind::kUser || query.kind == Kind::kLimits) && query.name == sender_.name) ||
+      (query.kind == Kind::kRole && user != nullptr &&
+       std::binary_search(user->roles.begin(), user->roles.end(), query.name));
   return query.kind == Kind::kRequireUser || is_own ? RequireUser() : RequireRoot();
 }
 

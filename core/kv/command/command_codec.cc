@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/assert.h"
+#include "core/kv/auth/limits.h"
 #include "core/kv/codec.h"
 #include "core/kv/command.pb.h"
 #include "core/kv/command/command_view.h"
@@ -78,7 +79,8 @@ class CommandWriter {
         .Bytes(Fields::kKeyFieldNumber, change.permission.key)
         .Bytes(Fields::kEndFieldNumber, change.permission.end)
         .Number(Fields::kPermissionTypeFieldNumber,
-                static_cast<std::uint64_t>(change.permission.type));
+                static_cast<std::uint64_t>(change.permission.type))
+        .Bytes(Fields::kLimitsFieldNumber, EncodeLimits(change.limits));
   }
 
   void Write(const LogIn& log_in) {
@@ -462,7 +464,7 @@ bool Parse(CanonicalReader in, CloseSession& close_session) {
 bool Parse(CanonicalReader in, AuthChange& change) {
   using Fields = format::AuthChange;
   if (!in.OneOf(Fields::kActionFieldNumber, AuthChange::Action::kEnable,
-                AuthChange::Action::kRevokePermission, change.action))
+                AuthChange::Action::kSetLimits, change.action))
     return false;
   change.user = in.Bytes(Fields::kUserFieldNumber);
   change.role = in.Bytes(Fields::kRoleFieldNumber);
@@ -470,9 +472,12 @@ bool Parse(CanonicalReader in, AuthChange& change) {
   if (!in.Flag(Fields::kNoPasswordFieldNumber, change.no_password)) return false;
   change.permission.key = in.Bytes(Fields::kKeyFieldNumber);
   change.permission.end = in.Bytes(Fields::kEndFieldNumber);
-  return in.OneOf(Fields::kPermissionTypeFieldNumber, Permission::Type::kRead,
-                  Permission::Type::kReadWrite, change.permission.type) &&
-         in.Done();
+  if (!in.OneOf(Fields::kPermissionTypeFieldNumber, Permission::Type::kRead,
+                Permission::Type::kReadWrite, change.permission.type))
+    return false;
+  const std::optional<UserLimits> limits = DecodeLimits(in.Bytes(Fields::kLimitsFieldNumber));
+  change.limits = limits.value_or(UserLimits());
+  return limits.has_value() && in.Done();
 }
 
 bool Parse(CanonicalReader in, LogIn& log_in) {

@@ -133,8 +133,9 @@ std::uint64_t DigestOf(const HistoryRow& row) {
 }
 
 std::uint64_t DigestOf(const LeaseRow& row) {
-  return Hasher(kLease)
-      .Number(row.number.value)
+  Hasher hasher(kLease);
+  if (row.owner != 0) hasher.Number(row.owner);
+  return hasher.Number(row.number.value)
       .Number(row.lease.value)
       .Number(static_cast<std::uint64_t>(row.time_to_live.ns))
       .Number(row.renewed.value)

@@ -44,6 +44,7 @@ std::optional<LeaseRow> ReadLease(const Row& row) {
   lease.lease = {in.Number(Fields::kLeaseFieldNumber)};
   lease.time_to_live = {static_cast<std::int64_t>(in.Number(Fields::kTimeToLiveNsFieldNumber))};
   lease.renewed = {in.Number(Fields::kRenewedFieldNumber)};
+  lease.owner = in.Number(Fields::kOwnerFieldNumber);
   return in.Done() ? std::optional(lease) : std::nullopt;
 }
 
@@ -167,7 +168,8 @@ Row ToRow(const LeaseRow& row) {
   CanonicalWriter(&out.content)
       .Number(Fields::kLeaseFieldNumber, row.lease.value)
       .Number(Fields::kTimeToLiveNsFieldNumber, static_cast<std::uint64_t>(row.time_to_live.ns))
-      .Number(Fields::kRenewedFieldNumber, row.renewed.value);
+      .Number(Fields::kRenewedFieldNumber, row.renewed.value)
+      .Number(Fields::kOwnerFieldNumber, row.owner);
   return out;
 }
 

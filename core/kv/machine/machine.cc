@@ -9,10 +9,12 @@
 #include "absl/strings/escaping.h"
 #include "core/assert.h"
 #include "core/kv/auth/audit.h"
+#include "core/kv/auth/limits.h"
 #include "core/kv/command/command_view.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/format/tables.h"
+#include "core/kv/machine/user_usage.h"
 #include "core/kv/mvcc/needed_values.h"
 
 namespace lockstep::kv {
@@ -97,6 +99,8 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
     *error = "the rows do not match the digest in the summary";
     return std::nullopt;
   }
+  Work work(machine.store_.history());
+  CountKeysOfUsers(machine.auth_, machine.store_, work).Take();
   return machine;
 }
 
@@ -169,13 +173,21 @@ bool Machine::MayPause(const CommandView* command, ClusterTime time) const {
   if (transact == nullptr) {
     return std::holds_alternative<RevokeLease>(*command) ||
            std::holds_alternative<ExpireLeases>(*command) ||
-           std::holds_alternative<StandbyCommand>(*command);
+           std::holds_alternative<StandbyCommand>(*command) || MayChangeCountedKeys(*command);
   }
   const TransactionView& transaction = transact->transaction;
   return transact->invocation.has_value() || !transaction.is_plain || transaction.then.size() > 1 ||
          transaction.otherwise.size() > 1 || !cache().has_all() ||
          std::any_of(transaction.conditions.begin(), transaction.conditions.end(),
                      [](const ConditionView& condition) { return !condition.end.empty(); });
+}
+
+bool Machine::MayChangeCountedKeys(const CommandView& command) const {
+  if (const auto* change = std::get_if<AuthChange>(&command)) {
+    return change->action == AuthChange::Action::kSetLimits || !auth_.limited_users().empty();
+  }
+  const auto* standby = std::get_if<StandbyCommand>(&command);
+  return standby != nullptr && standby->action == StandbyCommand::Action::kSetAuth;
 }
 
 std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_awaited,
@@ -245,7 +257,9 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
     if (const std::optional<Reason> error = Refuses(*command, credentials, authorizer)) {
       result = *error;
     } else {
+      const bool must_count = MayChangeCountedKeys(*command);
       result = co_await Execute(*command, credentials, user, is_awaited, work);
+      if (must_count) co_await CountKeysOfUsers(auth_, store_, work);
     }
     // The source of a standby audits the changes, and knows who has made them.
     if (audit != nullptr && !std::holds_alternative<StandbyCommand>(*command)) {
@@ -383,13 +397,17 @@ Image Machine::ToImage(std::uint64_t after) const {
 Task<CommandResult> Machine::Execute(const CommandView& command, const Credentials& credentials,
                                      std::string_view user, bool is_awaited, Work& work) {
   if (const auto* transact = std::get_if<TransactView>(&command)) {
-    return transact->invocation ? Invoke(*transact, work) : Execute(*transact, is_awaited, work);
+    const UserRow* const limited = auth_.FindLimited(credentials);
+    const Headroom headroom =
+        limited == nullptr ? Headroom() : HeadroomOf(*limited, auth_, store_, work);
+    return transact->invocation ? Invoke(*transact, headroom, work)
+                                : Execute(*transact, headroom, is_awaited, work);
   }
   if (const auto* open = std::get_if<OpenSession>(&command)) return Execute(*open, user);
   if (const auto* close = std::get_if<CloseSession>(&command)) return Execute(*close);
   if (const auto* compact = std::get_if<Compact>(&command)) return store_.Execute(*compact);
   if (const auto* grant = std::get_if<GrantLease>(&command)) {
-    return store_.Execute(*grant, RowNumber(), time_);
+    return Execute(*grant, credentials, user);
   }
   if (const auto* revoke = std::get_if<RevokeLease>(&command)) return store_.Execute(*revoke, work);
   if (const auto* renew = std::get_if<RenewLease>(&command)) return store_.Execute(*renew, time_);
@@ -441,12 +459,24 @@ CommandResult Machine::Execute(const CloseSession& command) {
   return SessionClosed{sessions_.Close(command.session)};
 }
 
+CommandResult Machine::Execute(GrantLease command, const Credentials& credentials,
+                               std::string_view user) {
+  if (const UserRow* const limited = auth_.FindLimited(credentials);
+      limited != nullptr && !store_.leases().Holds(command.lease) &&
+      LeaseCountOf(*limited, store_) >= ValueOf(limited->limits, Limit::kLeases)) {
+    return Reason::kLeasesLimit;
+  }
+  command.owner = rules_.has_lease_owners && auth_.is_enabled() ? LeaseOwnerOf(user) : 0;
+  return store_.Execute(command, RowNumber(), time_);
+}
+
 // What writes nothing may be executed again: nobody needs to remember what it has read.
 bool Machine::Remembers(const TransactView& command) const {
   return command.session != SessionId() && (!rules_.bounds_sessions || CanWrite(command));
 }
 
-Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaited, Work& work) {
+Task<CommandResult> Machine::Execute(const TransactView& command, Headroom headroom,
+                                     bool is_awaited, Work& work) {
   const bool remembered = Remembers(command);
   if (command.session != SessionId()) {
     std::optional<CommandResult> answer =
@@ -456,7 +486,8 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
   // Only a leader without the state machine accepts such a transaction.
   if (hosted_.IsWrittenBy(command.transaction)) hosted_.Discard();
   const Store::Mode mode{.may_refuse = rules_.bounds_replies,
-                         .wants_results = is_awaited || remembered};
+                         .wants_results = is_awaited || remembered,
+                         .headroom = headroom};
   // All members must save the same reply, whatever memory they have.
   work.SetResultBytesMax(
       std::max(result_bytes_max_, remembered ? sessions_.kept_reply_bytes_max() : 0));
@@ -471,7 +502,7 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
   co_return std::move(result);
 }
 
-Task<CommandResult> Machine::Invoke(const TransactView& command, Work& work) {
+Task<CommandResult> Machine::Invoke(const TransactView& command, Headroom headroom, Work& work) {
   CORE_ASSERT(hosted_.Is(command.invocation->machine));
   const bool remembered = Remembers(command);
   if (remembered) {
@@ -479,6 +510,9 @@ Task<CommandResult> Machine::Invoke(const TransactView& command, Work& work) {
         sessions_.Admit(command.session, command.sequence, command.acknowledged, remembered, time_);
     if (answer.has_value()) co_return *std::move(answer);
   }
+  // Its changes are unknown until it has made them, so the last command may cross a limit.
+  if (headroom.bytes == 0) co_return Reason::kBytesLimit;
+  if (headroom.keys == 0) co_return Reason::kKeysLimit;
   TransactionResult result = co_await hosted_.Apply(command.invocation->input, store_, work);
   if (remembered) {
     // The text of an exception may differ between builds, so it must not become part of the state.

@@ -164,8 +164,12 @@ class Machine {
   bool Remembers(const TransactView& command) const;
   CommandResult Execute(const OpenSession& command, std::string_view user);
   CommandResult Execute(const CloseSession& command);
-  Task<CommandResult> Execute(const TransactView& command, bool is_awaited, Work& work);
-  Task<CommandResult> Invoke(const TransactView& command, Work& work);
+  CommandResult Execute(GrantLease command, const Credentials& credentials, std::string_view user);
+  Task<CommandResult> Execute(const TransactView& command, Headroom headroom, bool is_awaited,
+                              Work& work);
+  Task<CommandResult> Invoke(const TransactView& command, Headroom headroom, Work& work);
+  // Whether the command may change which keys count towards users' limits.
+  bool MayChangeCountedKeys(const CommandView& command) const;
   Task<CommandResult> Execute(const CommandView& command, const Credentials& credentials,
                               std::string_view user, bool is_awaited, Work& work);
   void ApplyMembership(Index index, const Bytes& payload);

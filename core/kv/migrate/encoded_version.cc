@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <optional>
 #include <variant>
+#include <vector>
 
 #include "core/kv/codec.h"
 #include "core/kv/command/command_view.h"
 #include "core/kv/command/operation_view.h"
 #include "core/kv/migrate/versions.h"
+#include "core/kv/standby/codec.h"
 
 namespace lockstep::kv {
 namespace {
@@ -24,13 +26,26 @@ std::uint32_t VersionOfBody(const Compact& compact) {
 std::uint32_t VersionOfBody(const GrantLease&) { return kRulesWithHistory; }
 std::uint32_t VersionOfBody(const RevokeLease&) { return kRulesWithHistory; }
 std::uint32_t VersionOfBody(const RenewLease&) { return kRulesWithHistory; }
-std::uint32_t VersionOfBody(const AuthChange&) { return kRulesWithAuth; }
+std::uint32_t VersionOfBody(const AuthChange& change) {
+  const bool is_new = change.action == AuthChange::Action::kSetLimits || !change.limits.empty();
+  return is_new ? kRulesWithUserLimits : kRulesWithAuth;
+}
 std::uint32_t VersionOfBody(const LogIn&) { return kRulesWithAuth; }
 std::uint32_t VersionOfBody(const RenewToken&) { return kRulesWithAuth; }
 std::uint32_t VersionOfBody(const SetAlarm&) { return kRulesWithAuth; }
 std::uint32_t VersionOfBody(const RecordRenewals&) { return kRulesWithRenewalsInMemory; }
 std::uint32_t VersionOfBody(const ExpireLeases&) { return kRulesWithRenewalsInMemory; }
-std::uint32_t VersionOfBody(const StandbyCommand&) { return kRulesWithStandby; }
+std::uint32_t VersionOfBody(const StandbyCommand& command) {
+  bool is_new = false;
+  if (command.action == StandbyCommand::Action::kSetAuth) {
+    is_new = std::ranges::any_of(DecodeUsersAndRoles(command.data).value_or(AuthRows()).users,
+                                 [](const UserRow& user) { return !user.limits.empty(); });
+  } else if (command.action == StandbyCommand::Action::kSetLeases) {
+    is_new = std::ranges::any_of(DecodeLeases(command.data).value_or(std::vector<GrantLease>()),
+                                 [](const GrantLease& lease) { return lease.owner != 0; });
+  }
+  return is_new ? kRulesWithUserLimits : kRulesWithStandby;
+}
 
 std::uint32_t VersionOfOperation(const OperationView& operation) {
   if (operation.is_compressed) return kRulesWithCompressedValues;

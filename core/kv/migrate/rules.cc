@@ -12,7 +12,8 @@ Rules RulesOf(std::uint32_t cluster_version) {
           .has_signed_leases = cluster_version >= kRulesWithSignedLeases,
           .counts_selected_keys = cluster_version >= kRulesWithSelectedSize,
           .has_credentials = cluster_version >= kRulesWithAuth,
-          .expires_leases_by_command = cluster_version >= kRulesWithRenewalsInMemory};
+          .expires_leases_by_command = cluster_version >= kRulesWithRenewalsInMemory,
+          .has_lease_owners = cluster_version >= kRulesWithUserLimits};
 }
 
 }  // namespace lockstep::kv

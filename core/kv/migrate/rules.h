@@ -10,7 +10,7 @@
 
 namespace lockstep::kv {
 
-// As constructed: the rules of every version that is served.
+// As constructed: the rules of the newest version.
 struct Rules {
   // Sessions keep no reply to a read, and make space by evicting replies and other sessions.
   bool bounds_sessions = true;
@@ -28,6 +28,8 @@ struct Rules {
   bool has_credentials = true;
   // Only ExpireLeases lets a lease expire. Otherwise the time of any entry does.
   bool expires_leases_by_command = true;
+  // A lease records the user who has granted it.
+  bool has_lease_owners = true;
 };
 
 Rules RulesOf(std::uint32_t cluster_version);

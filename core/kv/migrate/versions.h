@@ -19,6 +19,7 @@ inline constexpr std::uint32_t kRulesWithInvocations = 5;
 inline constexpr std::uint32_t kRulesWithCompressedValues = 6;
 inline constexpr std::uint32_t kRulesWithRenewalsInMemory = 7;
 inline constexpr std::uint32_t kRulesWithStandby = 7;
+inline constexpr std::uint32_t kRulesWithUserLimits = 8;
 
 }  // namespace lockstep::kv
 

@@ -89,6 +89,7 @@ History& History::operator=(History&& other) noexcept {
   std::swap(index_, other.index_);
   std::swap(tree_, other.tree_);
   std::swap(shortcuts_, other.shortcuts_);
+  std::swap(usage_, other.usage_);
   keys_created_ = other.keys_created_;
   keeps_history_ = other.keeps_history_;
   awaits_skip_ = other.awaits_skip_;
@@ -136,7 +137,7 @@ std::size_t History::bytes() const {
       std::min<std::size_t>((live_bytes_ + past_bytes_) / 30'000, version_count_);
   return versions_.bytes() + key_bytes_ + index_.bytes() + tree_.bytes() + count_changes_.bytes() +
          kShortcutBytes * shortcuts_.size() + kRowRecordBytes * version_count_ +
-         kBlockRecordBytes * blocks;
+         kBlockRecordBytes * blocks + usage_.bytes();
 }
 
 // ---- Changes
@@ -245,6 +246,7 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
     added->set_digest(DigestOf(row));
   }
   digest_ += added->digest();
+  usage_.Add(*added);
   ++version_count_;
   last_change_ = row.id.revision;
   appended_ += stored == nullptr ? 1 : 0;
@@ -259,6 +261,7 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
 void History::Erase(Version* version) {
   const std::uint64_t id = version->row_id();
   digest_ -= version->digest();
+  usage_.Remove(*version);
   --version_count_;
   if (id <= delta_id_) removed_.push_back(id);
   const bool is_past = version->newer != nullptr || version->is_delete();

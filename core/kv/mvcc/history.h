@@ -28,6 +28,7 @@
 #include "core/kv/mvcc/key_index.h"
 #include "core/kv/mvcc/key_slots.h"
 #include "core/kv/mvcc/key_tree.h"
+#include "core/kv/mvcc/range_usage.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/versions.h"
 #include "core/kv/mvcc/work.h"
@@ -186,6 +187,9 @@ class History {
   std::uint64_t erased_bytes() const { return erased_bytes_; }
   // The size of superseded versions and tombstones.
   std::uint64_t past_bytes() const { return past_bytes_; }
+  // The counts of chosen ranges, which follow all changes. REQUIRES: `usage` is of the present versions.
+  const RangeUsage& usage() const { return usage_; }
+  void SetUsage(RangeUsage usage) { usage_ = std::move(usage); }
   // The memory of all keys, and the length of those that are not deleted.
   std::size_t key_bytes() const { return key_bytes_; }
   std::size_t live_key_bytes() const { return live_key_bytes_; }
@@ -254,6 +258,7 @@ class History {
   KeyIndex<Key*, Hash> index_;
   KeyTree<Key> tree_;
   absl::btree_set<Shortcut> shortcuts_;  // every kVersionsPerShortcut-th version of each key
+  RangeUsage usage_;
 
   bool keeps_history_ = false;
   bool awaits_skip_ = false;

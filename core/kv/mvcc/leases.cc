@@ -42,8 +42,24 @@ std::optional<Leases> Leases::FromRows(const Summary& summary, const std::vector
   return leases;
 }
 
+Leases::Lease& Leases::At(LeaseId lease) const {
+  Lease* const found = Lookup(lease);
+  CORE_ASSERT(found != nullptr);
+  return *found;
+}
+
+std::uint64_t Leases::CountOf(std::uint64_t owner) const {
+  const auto found = counts_.find(owner);
+  return found == counts_.end() ? 0 : found->second;
+}
+
+void Leases::Uncount(std::uint64_t owner) {
+  if (owner != 0 && --counts_.at(owner) == 0) counts_.erase(owner);
+}
+
 void Leases::Add(const LeaseRow& row) {
-  index_.Insert(&leases_.emplace(row.lease, Lease{.row = row, .keys = {}}).first->second);
+  index_.Insert(const_cast<Lease*>(&*leases_.insert(Lease{.row = row, .keys = {}}).first));
+  if (row.owner != 0) ++counts_[row.owner];
   expiries_.insert(ExpiryOf(row));
   digest_ += DigestOf(row);
 }
@@ -65,8 +81,12 @@ std::optional<LeaseId> Leases::Grant(Index number, const GrantLease& command, Cl
   } else if (Holds(lease)) {
     return std::nullopt;
   }
-  Add({.number = number, .lease = lease, .time_to_live = command.time_to_live, .renewed = now});
-  MarkChanged(leases_.at(lease));
+  Add({.number = number,
+       .lease = lease,
+       .time_to_live = command.time_to_live,
+       .renewed = now,
+       .owner = command.owner});
+  MarkChanged(At(lease));
   return lease;
 }
 
@@ -82,9 +102,13 @@ bool Leases::Renew(LeaseId lease, ClusterTime now) {
   return true;
 }
 
-void Leases::SetTimeToLive(LeaseId lease, Duration time_to_live) {
-  Lease& changed = leases_.at(lease);
-  SetTimes(changed, time_to_live, changed.row.renewed);
+void Leases::SetTerms(const GrantLease& terms) {
+  Lease& changed = At(terms.lease);
+  digest_ -= DigestOf(changed.row);
+  Uncount(std::exchange(changed.row.owner, terms.owner));
+  if (terms.owner != 0) ++counts_[terms.owner];
+  digest_ += DigestOf(changed.row);
+  SetTimes(changed, terms.time_to_live, changed.row.renewed);
 }
 
 void Leases::SetTimes(Lease& lease, Duration time_to_live, ClusterTime renewed) {
@@ -103,31 +127,32 @@ void Leases::MarkChanged(Lease& lease) {
 }
 
 void Leases::Erase(LeaseId lease) {
-  const auto found = leases_.find(lease);
-  CORE_ASSERT(found != leases_.end() && found->second.keys.empty());
-  const LeaseRow& row = found->second.row;
+  Lease& erased = At(lease);
+  CORE_ASSERT(erased.keys.empty());
+  const LeaseRow& row = erased.row;
+  Uncount(row.owner);
   expiries_.erase(ExpiryOf(row));
   digest_ -= DigestOf(row);
   if (row.number <= delta_number_) removed_.push_back(row.number);
-  index_.Erase(&found->second);
-  leases_.erase(found);
+  index_.Erase(&erased);
+  leases_.erase(leases_.find(erased));
 }
 
 void Leases::Attach(LeaseId lease, std::string_view key) {
-  Lease& holder = leases_.at(lease);
+  Lease& holder = At(lease);
   if (!holder.keys.insert(key).second) return;
   ++key_count_;
   holder.key_bytes += key.size();
 }
 
 void Leases::Detach(LeaseId lease, std::string_view key) {
-  Lease& holder = leases_.at(lease);
+  Lease& holder = At(lease);
   if (holder.keys.erase(key) == 0) return;
   --key_count_;
   holder.key_bytes -= key.size();
 }
 
-const Leases::Keys& Leases::KeysOf(LeaseId lease) const { return leases_.at(lease).keys; }
+const Leases::Keys& Leases::KeysOf(LeaseId lease) const { return At(lease).keys; }
 
 std::optional<LeaseId> Leases::FirstExpired(ClusterTime now) const {
   const bool is_due = !expiries_.empty() && expiries_.begin()->at <= now;
@@ -145,12 +170,12 @@ std::optional<Leases::Expiry> Leases::ExpiryAfter(const Expiry& expiry) const {
 
 Task<> Leases::Describe(LeaseId lease, bool with_keys, Work& work,
                         std::vector<LeaseInfo>* to) const {
-  const auto found = leases_.find(lease);
-  if (found == leases_.end()) co_return {};
-  const Lease& described = found->second;
+  if (!Holds(lease)) co_return {};
+  const Lease& described = At(lease);
   to->push_back({.lease = lease,
                  .time_to_live = described.row.time_to_live,
-                 .ends = ExpiryOf(described.row).at});
+                 .ends = ExpiryOf(described.row).at,
+                 .owner = described.row.owner});
   if (!with_keys) co_return {};
   work.Hold(described.key_bytes);
   co_await work.ReserveMemory(described.keys.size() * kElementMemoryBytes);
@@ -169,9 +194,11 @@ Task<> Leases::List(Work& work, std::vector<LeaseInfo>* to) const {
   for (const Expiry& expiry : expiries_) {
     co_await work.Pause();
     work.CountItem();
-    to->push_back({.lease = expiry.lease,
-                   .time_to_live = leases_.at(expiry.lease).row.time_to_live,
-                   .ends = expiry.at});
+    const LeaseRow& row = At(expiry.lease).row;
+    to->push_back({.lease = row.lease,
+                   .time_to_live = row.time_to_live,
+                   .ends = expiry.at,
+                   .owner = row.owner});
   }
   co_return {};
 }
@@ -179,7 +206,7 @@ Task<> Leases::List(Work& work, std::vector<LeaseInfo>* to) const {
 std::vector<LeaseRow> Leases::Rows() const {
   std::vector<LeaseRow> rows;
   rows.reserve(leases_.size());
-  for (const auto& [id, lease] : leases_) rows.push_back(lease.row);
+  for (const Lease& lease : leases_) rows.push_back(lease.row);
   std::sort(rows.begin(), rows.end(), HasLowerNumber);
   return rows;
 }

@@ -6,13 +6,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/mvcc/key_index.h"
@@ -47,13 +47,15 @@ class Leases {
   // Creates a lease, and chooses a free ID if the command's is 0. `number` is the index of the command's entry. Returns
   // nullopt if the ID is in use.
   std::optional<LeaseId> Grant(Index number, const GrantLease& command, ClusterTime now);
-  bool Holds(LeaseId lease) const { return leases_.count(lease) != 0; }
+  bool Holds(LeaseId lease) const { return Lookup(lease) != nullptr; }
   // Returns null if the lease does not exist.
   const LeaseRow* Find(LeaseId lease) const;
   // Resets the TTL. Returns false if the lease does not exist.
   bool Renew(LeaseId lease, ClusterTime now);
-  // Keeps the time of the last renewal. REQUIRES: the lease exists.
-  void SetTimeToLive(LeaseId lease, Duration time_to_live);
+  // Sets the TTL and the owner, and keeps the time of the last renewal. REQUIRES: the lease exists.
+  void SetTerms(const GrantLease& terms);
+  // Returns the number of leases with this LeaseRow::owner.
+  std::uint64_t CountOf(std::uint64_t owner) const;
   // REQUIRES: the lease exists, and has no keys.
   void Erase(LeaseId lease);
 
@@ -76,8 +78,8 @@ class Leases {
   // `visit` gets each lease's ID until it returns false.
   template <class Visit>
   void ForEach(const Visit& visit) const {
-    for (const auto& [id, lease] : leases_) {
-      if (!visit(id)) return;
+    for (const Lease& lease : leases_) {
+      if (!visit(lease.row.lease)) return;
     }
   }
 
@@ -103,6 +105,9 @@ class Leases {
 
     std::string_view key() const { return BytesOf(row.lease); }
   };
+  struct ById {
+    bool operator()(const Lease& a, const Lease& b) const { return a.row.lease < b.row.lease; }
+  };
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return ChecksumOf(key); }
   };
@@ -114,13 +119,17 @@ class Leases {
     Lease* const* const found = index_.Find(BytesOf(lease));
     return found == nullptr ? nullptr : *found;
   }
+  Lease& At(LeaseId lease) const;
   void Add(const LeaseRow& row);
+  void Uncount(std::uint64_t owner);
   void SetTimes(Lease& lease, Duration time_to_live, ClusterTime renewed);
   void MarkChanged(Lease& lease);
 
-  std::map<LeaseId, Lease> leases_;
-  KeyIndex<Lease*, Hash> index_;      // finds a lease faster, for keep-alives
-  absl::btree_set<Expiry> expiries_;  // one for each lease
+  // A map would repeat the ID, and take a quarter more. All but the ID may change, through index_.
+  std::set<Lease, ById> leases_;
+  absl::btree_map<std::uint64_t, std::uint64_t> counts_;  // by owner
+  KeyIndex<Lease*, Hash> index_;                          // finds a lease faster, for keep-alives
+  absl::btree_set<Expiry> expiries_;                      // one for each lease
   std::size_t key_count_ = 0;
   std::uint64_t digest_ = 0;
   Index delta_number_;            // leases up to this number are stored by earlier deltas

@@ -372,6 +372,12 @@ Task<std::optional<Reason>> Store::Execute(const TransactionView& transaction, M
     const bool fits = co_await ReplyFits(transaction, path, work);
     if (!fits) co_return Reason::kReplyTooLarge;
   }
+  if (mode.headroom != Headroom()) {
+    Task<std::optional<Reason>> checking =
+        CheckGrowth(transaction, path, mode.headroom, history_, work);
+    const std::optional<Reason> limit = co_await checking;
+    if (limit.has_value()) co_return limit;
+  }
   Execution execution{work, path.begin(), BeginChanges(), before};
   co_await ExecuteBranch(transaction, execution, result, mode.wants_results);
   if (execution.changes.count > 0) revision_ = execution.changes.revision;

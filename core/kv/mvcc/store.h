@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -24,6 +25,7 @@
 #include "core/kv/command/command_view.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/migrate/rules.h"
+#include "core/kv/mvcc/growth.h"
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/leases.h"
 #include "core/kv/mvcc/task.h"
@@ -70,6 +72,7 @@ class Store {
   struct Mode {
     bool may_refuse = true;     // a refused transaction has no effect at all
     bool wants_results = true;  // of its operations
+    Headroom headroom = {};
   };
   // Sets `result`, unless it returns why it refuses.
   Task<std::optional<Reason>> Execute(const TransactionView& transaction, Mode mode, Work& work,
@@ -100,9 +103,7 @@ class Store {
   // Does nothing if the lease has keys or does not exist.
   void RemoveLeaseWithoutKeys(LeaseId lease);
   // REQUIRES: the lease exists.
-  void SetTimeToLive(LeaseId lease, Duration time_to_live) {
-    leases_.SetTimeToLive(lease, time_to_live);
-  }
+  void SetLeaseTerms(const GrantLease& terms) { leases_.SetTerms(terms); }
   Task<> RenewAllLeases(ClusterTime now, Work& work);
 
   // To be called once an entry: forgets some of what is compacted, and gives memory back.
@@ -119,6 +120,7 @@ class Store {
   void Find(std::string_view key, Work& work, std::optional<KeyValue>* found) const;
 
   const History& history() const { return history_; }
+  void SetUsage(RangeUsage usage) { history_.SetUsage(std::move(usage)); }
   const Leases& leases() const { return leases_; }
 
   // What happened since the last calls, or since construction: to keys, and to all else.

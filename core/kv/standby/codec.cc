@@ -120,12 +120,13 @@ std::optional<std::vector<std::string_view>> DecodeKeys(std::string_view data) {
 
 std::string EncodeLeases(const std::vector<GrantLease>& leases) {
   std::string data;
-  for (const auto& [lease, time_to_live] : leases) {
+  for (const auto& [lease, time_to_live, owner] : leases) {
     std::string bytes;
     CanonicalWriter(&bytes)
         .Number(format::GrantLease::kLeaseFieldNumber, lease.value)
         .Number(format::GrantLease::kTimeToLiveNsFieldNumber,
-                static_cast<std::uint64_t>(time_to_live.ns));
+                static_cast<std::uint64_t>(time_to_live.ns))
+        .Number(format::GrantLease::kOwnerFieldNumber, owner);
     CanonicalWriter(&data).Present(format::StandbyData::kLeasesFieldNumber, bytes);
   }
   return data;
@@ -140,6 +141,7 @@ std::optional<std::vector<GrantLease>> DecodeLeases(std::string_view data) {
     added.lease = {fields.Number(format::GrantLease::kLeaseFieldNumber)};
     added.time_to_live = {
         static_cast<std::int64_t>(fields.Number(format::GrantLease::kTimeToLiveNsFieldNumber))};
+    added.owner = fields.Number(format::GrantLease::kOwnerFieldNumber);
     if (!fields.Done() || added.lease == LeaseId() || added.time_to_live < Duration()) {
       return std::nullopt;
     }

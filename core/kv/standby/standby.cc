@@ -202,7 +202,7 @@ Standby::Outcome Standby::SetLeases(std::string_view data, const Context& contex
     if (lease.time_to_live == Duration()) {
       store.RemoveLeaseWithoutKeys(lease.lease);
     } else if (store.leases().Holds(lease.lease)) {
-      store.SetTimeToLive(lease.lease, lease.time_to_live);
+      store.SetLeaseTerms(lease);
     } else {
       store.Execute(lease, TakeNumber(context.index), context.time);
     }

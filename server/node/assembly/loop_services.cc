@@ -7,6 +7,7 @@
 #include "server/node/native/cluster_service.h"
 #include "server/node/native/inspect_service.h"
 #include "server/node/native/kv_service.h"
+#include "server/node/native/limits_service.h"
 
 namespace lockstep::server {
 
@@ -40,7 +41,7 @@ rpc::Methods LoopServices::EtcdMethods() {
 
 rpc::Methods LoopServices::ClientMethods(RpcTable extra, rpc::Methods plain) {
   rpc::Methods methods = MethodsOf({ClusterRpcs(&shared_.backups), NativeKvRpcs(), InspectRpcs(),
-                                    shared_.standby.Rpcs(), std::move(extra)},
+                                    LimitsRpcs(), shared_.standby.Rpcs(), std::move(extra)},
                                    &context_, &batcher_);
   health_.AddTo(&methods);
   methods.merge(plain);

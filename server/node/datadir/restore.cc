@@ -18,7 +18,6 @@
 #include "core/kv/machine/revision_skip.h"
 #include "core/request_limits.h"
 #include "net/proto/etcd/kv.pb.h"
-#include "net/proto/etcd/lease.pb.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
@@ -46,13 +45,12 @@ constexpr char kState[] = "state.db";
 
 constexpr Term kFirstTerm = {1};
 constexpr std::uint64_t kVersionMax = (std::uint64_t{1} << 48) - 1;  // the in-memory limit
-constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // etcd's limit; fits in nanoseconds
 
 // The contents of an etcd database, except for its keys.
 struct DatabaseInfo : etcd_files::Meta {
   Revision revision = {1};  // of the last change that is restored
   Revision last;            // of the file
-  std::map<std::uint64_t, Duration> leases;
+  std::map<std::uint64_t, kv::GrantLease> leases;
   kv::AuthRows auth;
   // The missing leases of existing keys, by the row IDs of the keys.
   absl::btree_map<std::uint64_t, std::uint64_t> without_lease;
@@ -70,17 +68,7 @@ class EtcdDatabase {
     kv::RevokeJwts(info.auth);
     LOCKSTEP_ASSIGN_OR_RETURN(static_cast<etcd_files::Meta&>(info),
                               etcd_files::ReadMeta(reader_, name_));
-    LOCKSTEP_RETURN_IF_ERROR(reader_.Walk(etcd_files::kLeaseBucket, [&](std::string_view key,
-                                                                        std::string_view value) {
-      const std::optional<std::uint64_t> id = etcd_files::ReadBigEndian(key);
-      leasepb::Lease lease;
-      if (!id || *id == 0 || !lease.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
-          static_cast<std::uint64_t>(lease.id()) != *id) {
-        return Corruption("a lease cannot be decoded");
-      }
-      info.leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kLeaseSecondsMax));
-      return absl::OkStatus();
-    }));
+    LOCKSTEP_ASSIGN_OR_RETURN(info.leases, etcd_files::ReadLeases(reader_, name_));
     LOCKSTEP_RETURN_IF_ERROR(ScanKeys(&info));
     info.last = info.revision;
     return info;
@@ -103,7 +91,8 @@ class EtcdDatabase {
     info->without_lease.clear();
     LOCKSTEP_RETURN_IF_ERROR(ScanKeys(info));
     for (const auto& [row, lease] : std::exchange(info->without_lease, {})) {
-      info->regranted_leases += info->leases.emplace(lease, kRegrantedLeaseTtl).second ? 1 : 0;
+      info->regranted_leases +=
+          info->leases.emplace(lease, kv::GrantLease{{lease}, kRegrantedLeaseTtl}).second ? 1 : 0;
     }
     return absl::OkStatus();
   }
@@ -282,10 +271,13 @@ absl::Status WalkRows(const EtcdDatabase& file, const DatabaseInfo& info,
       }));
   LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(info, summary, options)));
   Index number;
-  for (const auto& [lease, time_to_live] : info.leases) {
+  for (const auto& [id, terms] : info.leases) {
     number = number.Next();
-    LOCKSTEP_RETURN_IF_ERROR(visit(kv::LeaseRow{
-        .number = number, .lease = {lease}, .time_to_live = time_to_live, .renewed = {}}));
+    LOCKSTEP_RETURN_IF_ERROR(visit(kv::LeaseRow{.number = number,
+                                                .lease = terms.lease,
+                                                .time_to_live = terms.time_to_live,
+                                                .renewed = {},
+                                                .owner = terms.owner}));
   }
   for (const kv::Row& row : kv::ToRows(info.auth)) {
     LOCKSTEP_RETURN_IF_ERROR(visit(row));

@@ -5,7 +5,9 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/match.h"
 #include "core/assert.h"
+#include "net/reason.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/port/call_policy.h"
 
@@ -22,20 +24,21 @@ void MultiStepCalls::Deliver(std::vector<WatchResponse> responses) {
 }
 
 void MultiStepCalls::SubmitDetached(RequestBody body) {
-  Submit(std::move(body), kv::Credentials::Member(), /*client=*/1,
+  Submit(std::move(body), kv::Credentials::Member(), /*client=*/1, /*continues_call=*/true,
          [](const ReplyResult&, const MemoryHold&) {});
 }
 
 void MultiStepCalls::SubmitDetachedAs(kv::Credentials credentials, RequestBody body,
                                       ReplyHandler next) {
-  Submit(std::move(body), std::move(credentials), /*client=*/1,
+  Submit(std::move(body), std::move(credentials), /*client=*/1, /*continues_call=*/true,
          [this, next = std::move(next)](ReplyResult reply, const MemoryHold&) {
            run_([next, reply = std::move(reply)] { next(reply); });
          });
 }
 
 void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
-                            ReplyCallback done, RequestRecord* trace, CancelToken cancellation) {
+                            bool continues_call, ReplyCallback done, RequestRecord* trace,
+                            CancelToken cancellation) {
   context_.dispatcher->Submit({.body = std::move(body),
                                .deadline = Instant::Never(),
                                .done = std::move(done),
@@ -46,7 +49,8 @@ void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::
                                .is_paced = true,
                                .cancellation = std::move(cancellation),
                                .stuck_timeout = context_.thresholds.request_timeout,
-                               .trace = trace});
+                               .trace = trace,
+                               .continues_call = continues_call});
 }
 
 MultiStepCall::MultiStepCall(MultiStepCalls* calls, rpc::Client* client, Handler handler,
@@ -134,6 +138,7 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
   trace_->Spend(RequestPhase::kSend, node().Now());
   calls_.Submit(
       std::move(body), RefreshCredentials(), ClientIdOf(client_.peer()),
+      std::exchange(has_submitted_, true),
       [calls = &calls_, on_reply, trace = trace_](ReplyResult reply, MemoryHold hold) {
         trace->has_failed = ErrorOf(reply).has_value();
         // std::function requires copyable captures.
@@ -260,7 +265,8 @@ std::suspend_always MultiStepCall::Abort(const absl::Status& error) {
 }
 
 void MultiStepCall::End(const absl::Status& status) {
-  const bool keeps_code = status.ok() || codes_ == Codes::kExact;
+  const bool keeps_code = status.ok() || codes_ == Codes::kExact ||
+                          absl::StartsWith(status.message(), net::kUserLimitError);
   Finish(keeps_code ? status : absl::UnknownError(status.message()));
 }
 

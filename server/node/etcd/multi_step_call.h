@@ -46,7 +46,8 @@ class MultiStepCalls final : public WatchSink {
   friend class MultiStepCall;
 
   void Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
-              ReplyCallback done, RequestRecord* trace = nullptr, CancelToken cancellation = {});
+              bool continues_call, ReplyCallback done, RequestRecord* trace = nullptr,
+              CancelToken cancellation = {});
 
   const ServiceContext& context_;
   RunOnPort run_;
@@ -59,7 +60,7 @@ class MultiStepCall final : public rpc::Exchange {
   // Sends the responses through client(), and returns the call's status. `request` is valid until it first suspends.
   using Handler = std::function<Task<absl::Status>(MultiStepCall&, const std::string& request)>;
   // In etcd, Lock and Election are clients of the other services, so all their errors have the code UNKNOWN.
-  // A lack of memory, which etcd does not report, keeps its code.
+  // A lack of memory and a user's limit, which etcd does not report, keep their code.
   enum class Codes : std::uint8_t { kExact, kUnknown };
 
   // `calls` and `client` must outlive the call.
@@ -135,6 +136,7 @@ class MultiStepCall final : public rpc::Exchange {
   kv::Credentials credentials_;  // used by the last step
   bool outlives_token_ = false;  // credentials_ is final
   bool has_begun_ = false;
+  bool has_submitted_ = false;
   bool has_ended_ = false;
   bool is_resumable_ = false;
   WatchId watch_ = 0;                       // the latest watch, or 0

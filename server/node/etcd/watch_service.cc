@@ -30,9 +30,10 @@ constexpr std::size_t kCreateBytes = methods::kWatch.cost.element_bytes;
 // Formats the error as Go prints a gRPC status, because clients compare the text.
 std::string ReasonOf(Reason denial) {
   const absl::Status error = Error(denial);
-  const char* const code = absl::IsPermissionDenied(error)  ? "PermissionDenied"
-                           : absl::IsUnauthenticated(error) ? "Unauthenticated"
-                                                            : "InvalidArgument";
+  const char* const code = absl::IsPermissionDenied(error)    ? "PermissionDenied"
+                           : absl::IsUnauthenticated(error)   ? "Unauthenticated"
+                           : absl::IsResourceExhausted(error) ? "ResourceExhausted"
+                                                              : "InvalidArgument";
   return absl::StrCat("rpc error: code = ", code, " desc = ", error.message());
 }
 
@@ -66,6 +67,9 @@ const char* CauseToEndStream(const WatchResponse& response) {
     return canceled->denial ? "one of its watches has lost its permission" : nullptr;
   }
   const auto* const refused = std::get_if<WatchRefused>(&response.said);
+  if (refused != nullptr && refused->denial == Reason::kWatchesLimit) {
+    return "user limit exceeded: watches";
+  }
   return refused != nullptr && refused->reason == WatchRefused::Reason::kTooMany
              ? "too many watches on one stream or member"
              : nullptr;

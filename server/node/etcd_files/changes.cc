@@ -40,10 +40,10 @@ absl::StatusOr<Meta> ReadMeta(const bolt::Reader& reader, const std::string& fil
   return meta;
 }
 
-absl::StatusOr<std::map<std::uint64_t, Duration>> ReadLeases(const bolt::Reader& reader,
-                                                             const std::string& file) {
+absl::StatusOr<std::map<std::uint64_t, kv::GrantLease>> ReadLeases(const bolt::Reader& reader,
+                                                                   const std::string& file) {
   constexpr std::int64_t kSecondsMax = 9'000'000'000;  // etcd's limit; fits in nanoseconds
-  std::map<std::uint64_t, Duration> leases;
+  std::map<std::uint64_t, kv::GrantLease> leases;
   LOCKSTEP_RETURN_IF_ERROR(reader.Walk(kLeaseBucket, [&](std::string_view key,
                                                          std::string_view value) {
     const std::optional<std::uint64_t> id = ReadBigEndian(key);
@@ -52,7 +52,8 @@ absl::StatusOr<std::map<std::uint64_t, Duration>> ReadLeases(const bolt::Reader&
         static_cast<std::uint64_t>(lease.id()) != *id) {
       return Corruption(file, "a lease cannot be decoded");
     }
-    leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kSecondsMax));
+    leases[*id] = {
+        {*id}, Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kSecondsMax)), lease.owner()};
     return absl::OkStatus();
   }));
   return leases;

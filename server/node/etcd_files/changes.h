@@ -29,9 +29,9 @@ struct Meta {
 };
 absl::StatusOr<Meta> ReadMeta(const bolt::Reader& reader, const std::string& file);
 
-// Returns the TTL of each lease, by its ID.
-absl::StatusOr<std::map<std::uint64_t, Duration>> ReadLeases(const bolt::Reader& reader,
-                                                             const std::string& file);
+// Returns the leases by their IDs.
+absl::StatusOr<std::map<std::uint64_t, kv::GrantLease>> ReadLeases(const bolt::Reader& reader,
+                                                                   const std::string& file);
 
 // Visits each change in order. One with an empty key only advances the revision. An error stops the iteration.
 using VisitChange = std::function<absl::Status(ChangeKey, const mvccpb::KeyValue&)>;

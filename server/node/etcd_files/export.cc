@@ -104,16 +104,16 @@ class Export {
         history_ = contents->history;
       }
       for (const kv::LeaseRow& lease : contents->leases) {
-        leases_.emplace_back(lease.lease, lease.time_to_live);
+        leases_.push_back({lease.lease, lease.time_to_live, lease.owner});
       }
     }
   }
 
   absl::Status WriteLeases() {
-    std::sort(leases_.begin(), leases_.end());
-    for (const auto& [lease, time_to_live] : leases_) {
-      LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::BigEndian(lease.value),
-                                           etcd_files::LeaseRecord(lease, time_to_live)));
+    std::ranges::sort(leases_, {}, &kv::GrantLease::lease);
+    for (const kv::GrantLease& terms : leases_) {
+      LOCKSTEP_RETURN_IF_ERROR(
+          writer_.Add(etcd_files::BigEndian(terms.lease.value), etcd_files::LeaseRecord(terms)));
     }
     return absl::OkStatus();
   }
@@ -159,7 +159,7 @@ class Export {
   bolt::Writer& writer_;
   std::optional<kv::HistoryRow> history_;
   kv::AuthRows auth_;
-  std::vector<std::pair<LeaseId, Duration>> leases_;
+  std::vector<kv::GrantLease> leases_;
 };
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/auth/limits.h"
 #include "core/kv/format/canonical_writer.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/lease.pb.h"
@@ -38,12 +39,17 @@ bool ReadUser(std::string_view name, std::string_view bytes, std::vector<kv::Use
   if (!Parse(name, bytes, user)) {
     return false;
   }
+  const std::optional<kv::UserLimits> limits = kv::DecodeLimits(user.limits());
+  if (!limits) {
+    return false;
+  }
   const std::set<std::string> roles(user.roles().begin(), user.roles().end());
   users.push_back({.number = {users.size() + 1},
                    .name = user.name(),
                    .password_hash = user.password(),
                    .no_password = user.options().no_password(),
-                   .roles = {roles.begin(), roles.end()}});
+                   .roles = {roles.begin(), roles.end()},
+                   .limits = *limits});
   return true;
 }
 
@@ -121,11 +127,13 @@ std::string ValueOf(const kv::KeyRowView& row) {
   return bytes;
 }
 
-std::string LeaseRecord(LeaseId lease, Duration time_to_live) {
+std::string LeaseRecord(const kv::GrantLease& terms) {
+  const auto& [lease, time_to_live, owner] = terms;
   constexpr std::int64_t kSecond = Seconds(1).ns;
   leasepb::Lease record;
   record.set_id(static_cast<std::int64_t>(lease.value));
   record.set_ttl(time_to_live.ns / kSecond + (time_to_live.ns % kSecond > 0 ? 1 : 0));
+  record.set_owner(owner);
   return record.SerializeAsString();
 }
 
@@ -159,6 +167,7 @@ absl::Status WriteAuth(kv::AuthRows rows, bolt::Writer& writer) {
     user.set_password(row.password_hash);
     user.mutable_roles()->Add(row.roles.begin(), row.roles.end());
     user.mutable_options()->set_no_password(row.no_password);
+    user.set_limits(kv::EncodeLimits(row.limits));
     LOCKSTEP_RETURN_IF_ERROR(writer.Add(row.name, user.SerializeAsString()));
   }
   return absl::OkStatus();

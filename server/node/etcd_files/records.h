@@ -66,7 +66,7 @@ std::optional<ChangeKey> ReadChangeKey(std::string_view bytes);
 std::string ValueOf(const kv::KeyRowView& row);
 
 // Encodes a lease, with its TTL rounded up to whole seconds.
-std::string LeaseRecord(LeaseId lease, Duration time_to_live);
+std::string LeaseRecord(const kv::GrantLease& terms);
 
 void Encode(const kv::Permission& permission, authpb::Permission* out);
 

@@ -147,6 +147,11 @@ inline constexpr Row kRoleGrantPermission("/etcdserverpb.Auth/RoleGrantPermissio
 inline constexpr Row kRoleRevokePermission("/etcdserverpb.Auth/RoleRevokePermission", Access::kAny,
                                            cost::kUnary, "Auth", {"/auth/role/revoke"});
 
+inline constexpr Row kSetLimits("/lockstep.v1.Limits/SetLimits", Access::kAny, cost::kUnary, "Auth",
+                                kNoRoute);
+inline constexpr Row kGetLimits("/lockstep.v1.Limits/GetLimits", Access::kAny, cost::kUnary, "Auth",
+                                kNoRoute);
+
 // ---- Maintenance and membership
 
 inline constexpr Row kStatus("/etcdserverpb.Maintenance/Status", Access::kUser, cost::kUnary,
@@ -282,6 +287,7 @@ inline constexpr const Row* kAll[] = {
     &kStandbySwitchover, &kStandbyUndoSwitchover, &kStandbyPromote, &kStandbyRetire,
     &kStandbyDescribe, &kStandbyFence, &kHealthCheck, &kHealthWatch, &kReflection,
     &kReflectionAlpha, &kPeerExchange, &kFormingLook, &kHandoverAsk, &kHandoverGive,
+    &kSetLimits, &kGetLimits,
 };
 // clang-format on
 

@@ -42,6 +42,7 @@ struct ClientRequest {
   bool is_buffered = true;         // see Request::is_buffered
   RequestRecord* trace = nullptr;  // gets the user and the phases; must live until `done` is called
   Instant arrived = {};            // if set, a request that completes soon after gets no phases
+  bool continues_call = false;     // see Request::continues_call
   // Set on admission:
   std::size_t bytes = 0;
   Bytes encoded = {};             // see Request::encoded

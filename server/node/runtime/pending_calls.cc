@@ -75,7 +75,8 @@ Request PendingCalls::Add(ClientRequest&& request, const Replica& replica, Insta
           .client = request.client,
           .is_buffered = request.is_buffered,
           .encoded = std::move(request.encoded),
-          .cost = request.cost};
+          .cost = request.cost,
+          .continues_call = request.continues_call};
 }
 
 void PendingCalls::Start(const Admitted& admitted, Instant now) {

@@ -14,7 +14,7 @@ namespace {
 // The timeout of a call to the native API (lockstep.v1) whose client has set no deadline.
 constexpr Duration kDefaultTimeout = Seconds(60);
 
-const Reason* CommandErrorOf(const ReplyResult& reply) {
+const Reason* RejectionOf(const ReplyResult& reply) {
   return std::get_if<Reason>(std::get_if<kv::CommandResult>(&reply));
 }
 
@@ -40,7 +40,7 @@ std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
   if (const auto* refusal = std::get_if<Refusal>(&reply)) {
     return net::EtcdError(*refusal);
   }
-  const Reason* const error = CommandErrorOf(reply);
+  const Reason* const error = RejectionOf(reply);
   if (HasError(reply, Reason::kReplyForgotten)) {
     return net::EtcdError(Reason::kResponseDropped);
   }
@@ -61,8 +61,8 @@ std::optional<rpc::Status> ErrorOf(const ReplyResult& reply, Api api, const Serv
     }
     return ToStatus(error);
   }
-  const Reason* const error = CommandErrorOf(reply);
-  return error == nullptr ? std::nullopt : std::optional(ToStatus(net::FromCommandError(*error)));
+  const Reason* const error = RejectionOf(reply);
+  return error == nullptr ? std::nullopt : std::optional(ToStatus(net::FromRejection(*error)));
 }
 
 void Batcher::Flush() {

@@ -57,7 +57,8 @@ absl::StatusOr<std::vector<kv::GrantLease>> ChangeGate::LearnLeases(
       }));
   absl::StatusOr<LeaseTtls> ttls = source_.TimesToLive(unknown);
   if (!ttls.ok() && source_.is_native()) {
-    ttls = source_.Leases({});  // it may be fenced
+    LOCKSTEP_ASSIGN_OR_RETURN(LeaseList all, source_.Leases({}));  // it may be fenced
+    ttls = std::move(all.ttls);
   }
   LOCKSTEP_RETURN_IF_ERROR(ttls.status());
   for (const LeaseId id : unknown) {

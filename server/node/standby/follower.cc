@@ -29,15 +29,17 @@ bool HaveSameUsers(const kv::AuthRow& theirs, const kv::AuthRow& ours) {
 }
 
 // Returns the changes that turn `ours` into `theirs`.
-std::vector<kv::GrantLease> LeaseChanges(const LeaseTtls& ours, const LeaseTtls& theirs) {
+std::vector<kv::GrantLease> LeaseChanges(const LeaseList& ours, const LeaseList& theirs) {
   std::vector<kv::GrantLease> changes;
-  for (const auto& [lease, time_to_live] : theirs) {
-    if (const auto own = ours.find(lease); own == ours.end() || own->second != time_to_live) {
-      changes.push_back({lease, time_to_live});
+  for (const auto& [lease, time_to_live] : theirs.ttls) {
+    const std::uint64_t owner = theirs.OwnerOf(lease);
+    if (const auto own = ours.ttls.find(lease);
+        own == ours.ttls.end() || own->second != time_to_live || ours.OwnerOf(lease) != owner) {
+      changes.push_back({lease, time_to_live, owner});
     }
   }
-  for (const auto& [lease, time_to_live] : ours) {
-    if (!theirs.contains(lease)) {
+  for (const auto& [lease, time_to_live] : ours.ttls) {
+    if (!theirs.ttls.contains(lease)) {
       changes.push_back({lease, Duration()});
     }
   }
@@ -45,8 +47,8 @@ std::vector<kv::GrantLease> LeaseChanges(const LeaseTtls& ours, const LeaseTtls&
 }
 
 // A lease that still has keys here stays.
-absl::Status SetLeases(const Local& local, const LeaseTtls& theirs) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls ours, local.Leases());
+absl::Status SetLeases(const Local& local, const LeaseList& theirs) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseList ours, local.Leases());
   std::vector<kv::GrantLease> changes = LeaseChanges(ours, theirs);
   while (!changes.empty()) {
     const auto first =
@@ -192,7 +194,7 @@ absl::StatusOr<Instant> Follower::Poll(const Member& source, Instant began) {
   LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
   if (local.node().Now() >= next_lease_poll_) {
     const Instant start = local.node().Now();
-    LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_));
+    LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_.ttls));
     LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
     // Very many leases must not keep the two clusters busy.
     next_lease_poll_ = start + std::min((local.node().Now() - start) * 5, Seconds(30));
@@ -248,7 +250,7 @@ absl::Status Follower::Prepare(Member& source, const LocalState& state) {
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckCompared());
   LOCKSTEP_RETURN_IF_ERROR(CheckMayBeFenced(source, state.link));
-  LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_));
+  LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_.ttls));
   LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
   LOCKSTEP_RETURN_IF_ERROR(source.Refresh());
   if (!local.Within(kLagWait * 2).AwaitRevision(source.revision()).ok()) {
@@ -323,7 +325,7 @@ absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
   LOCKSTEP_RETURN_IF_ERROR(local.AwaitRevision(source.revision()));
   LOCKSTEP_RETURN_IF_ERROR(CompareLastChange(source, source.revision()));
   LOCKSTEP_RETURN_IF_ERROR(SetLeases(local, known_leases_));
-  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls ours, local.Leases());
+  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseList ours, local.Leases());
   if (const std::vector<kv::GrantLease> left = LeaseChanges(ours, known_leases_); !left.empty()) {
     return absl::FailedPreconditionError(
         absl::StrCat("the source has keys with the lease ", absl::Hex(left.front().lease.value),

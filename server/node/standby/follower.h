@@ -31,7 +31,7 @@ class Follower final : public Worker {
 
   std::atomic<bool> is_stopping_ = false;
   const Local local_;
-  LeaseTtls known_leases_;
+  LeaseList known_leases_;
   Instant next_lease_poll_;
   std::atomic<bool> is_copying_users_ = false;
   absl::Status users_result_;  // owned by users_task_ while is_copying_users_

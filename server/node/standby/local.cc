@@ -144,15 +144,22 @@ absl::StatusOr<std::vector<ReadResult>> Local::ReadAll(std::vector<lockstep::Rea
   return results;
 }
 
-absl::StatusOr<LeaseTtls> Local::Leases() const {
+bool Local::stores_lease_owners() const {
+  return node_->directory->cluster_version() > raft::kOldestServedVersion;
+}
+
+absl::StatusOr<LeaseList> Local::Leases() const {
   LOCKSTEP_ASSIGN_OR_RETURN(
       const ReadResult result,
       Read({.keys = {}, .consistency = Consistency::kSerializable, .leases = true}));
-  LeaseTtls ttls;
+  LeaseList leases;
   for (const kv::LeaseInfo& lease : result.leases) {
-    ttls.emplace(lease.lease, lease.time_to_live);
+    leases.ttls.emplace(lease.lease, lease.time_to_live);
+    if (lease.owner != 0) {
+      leases.owners.emplace(lease.lease, lease.owner);
+    }
   }
-  return ttls;
+  return leases;
 }
 
 absl::Status Local::AwaitRevision(Revision revision) const {

@@ -26,6 +26,14 @@ namespace lockstep::server::standby {
 inline constexpr char kLocalErrorPrefix[] = "this cluster: ";
 
 using LeaseTtls = std::map<LeaseId, Duration>;
+struct LeaseList {
+  LeaseTtls ttls;
+  std::map<LeaseId, std::uint64_t> owners = {};  // of those that have one; see kv::LeaseRow
+
+  std::uint64_t OwnerOf(LeaseId lease) const {
+    return owners.contains(lease) ? owners.at(lease) : 0;
+  }
+};
 
 struct LocalState {
   kv::StandbyState standby;
@@ -92,7 +100,9 @@ class Local {
 
   absl::StatusOr<ReadResult> Read(lockstep::Read read) const;
   absl::StatusOr<std::vector<ReadResult>> ReadAll(std::vector<lockstep::Read> reads) const;
-  absl::StatusOr<LeaseTtls> Leases() const;
+  absl::StatusOr<LeaseList> Leases() const;
+  // False until all members of this cluster are upgraded.
+  bool stores_lease_owners() const;
   // Waits until this member has applied `revision`.
   absl::Status AwaitRevision(Revision revision) const;
 

@@ -278,11 +278,12 @@ absl::StatusOr<v1::SourceState> Describe(const Local& local,
     local.progress().AddStandby(request.standby_name(), local.node().Now());
   }
   if (request.with_leases()) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls leases, local.Leases());
-    for (const auto& [lease, time_to_live] : leases) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const LeaseList leases, local.Leases());
+    for (const auto& [lease, time_to_live] : leases.ttls) {
       v1::SourceState::Lease& added = *source.add_leases();
       added.set_id(Signed(lease.value));
       added.set_time_to_live_ns(time_to_live.ns);
+      added.set_owner(leases.OwnerOf(lease));
     }
   }
   return source;

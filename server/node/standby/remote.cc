@@ -197,15 +197,21 @@ absl::StatusOr<std::vector<LeaseId>> Member::LeaseIds() const {
   return ids;
 }
 
-absl::StatusOr<LeaseTtls> Member::Leases(const LeaseTtls& known) const {
-  LeaseTtls ttls;
+absl::StatusOr<LeaseList> Member::Leases(const LeaseTtls& known) const {
   if (is_native_) {
     LOCKSTEP_ASSIGN_OR_RETURN(const v1::SourceState state, Describe(true, kCallTimeout));
+    const bool with_owners = local_.stores_lease_owners();
+    LeaseList leases;
     for (const v1::SourceState::Lease& lease : state.leases()) {
-      ttls[{static_cast<std::uint64_t>(lease.id())}] = {lease.time_to_live_ns()};
+      const LeaseId id = {static_cast<std::uint64_t>(lease.id())};
+      leases.ttls[id] = {lease.time_to_live_ns()};
+      if (with_owners && lease.owner() != 0) {
+        leases.owners[id] = lease.owner();
+      }
     }
-    return ttls;
+    return leases;
   }
+  LeaseTtls ttls;
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<LeaseId> ids, LeaseIds());
   std::vector<LeaseId> unknown;
   for (const LeaseId id : ids) {
@@ -217,7 +223,7 @@ absl::StatusOr<LeaseTtls> Member::Leases(const LeaseTtls& known) const {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(LeaseTtls learned, TimesToLive(unknown));
   ttls.merge(learned);
-  return ttls;
+  return LeaseList{std::move(ttls)};
 }
 
 absl::StatusOr<LeaseTtls> Member::TimesToLive(const std::vector<LeaseId>& ids) const {
@@ -248,7 +254,7 @@ absl::StatusOr<LeaseTtls> Member::TimesToLive(const std::vector<LeaseId>& ids) c
   for (const absl::Status& result : results) {
     LOCKSTEP_RETURN_IF_ERROR(result);
   }
-  for (const auto& [lease, time_to_live] : asked) {
+  for (const auto& [lease, time_to_live, owner] : asked) {
     if (time_to_live > Duration()) {  // otherwise it has ended since the list
       ttls.emplace(lease, time_to_live);
     }

@@ -71,7 +71,7 @@ class Member {
   // These three return a state that is at least as new as the last Refresh().
   absl::StatusOr<RemoteState> State() const;
   // Takes a TTL from `known`, if it is there, instead of asking for it.
-  absl::StatusOr<LeaseTtls> Leases(const LeaseTtls& known) const;
+  absl::StatusOr<LeaseList> Leases(const LeaseTtls& known) const;
   absl::StatusOr<std::vector<LeaseId>> LeaseIds() const;
 
   // These use etcd's API.

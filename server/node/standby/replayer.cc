@@ -101,7 +101,8 @@ absl::StatusOr<Member> Replayer::Connect(const Local& local) {
   }
   their_auth_ = theirs.auth;
   compared_auth_.reset();
-  LOCKSTEP_ASSIGN_OR_RETURN(leases_, etcd.Leases({}));
+  LOCKSTEP_ASSIGN_OR_RETURN(LeaseList leases, etcd.Leases({}));
+  leases_ = std::move(leases.ttls);
   if (replayed_ != Revision() && replayed_ != etcd.revision()) {
     ForgetComparison();  // the new revisions may be a client's
   }
@@ -316,7 +317,8 @@ absl::StatusOr<std::size_t> Replayer::AddDeletes(const Member& etcd,
 }
 
 absl::Status Replayer::CopyLeases(const Member& etcd) {
-  LOCKSTEP_ASSIGN_OR_RETURN(LeaseTtls ours, etcd.local().Leases());
+  LOCKSTEP_ASSIGN_OR_RETURN(LeaseList list, etcd.local().Leases());
+  LeaseTtls& ours = list.ttls;
   for (const auto& [lease, time_to_live] : leases_) {
     ours.emplace(lease, Duration());
   }
@@ -373,8 +375,8 @@ absl::Status Replayer::HandOver(const Local& local) {
   LOCKSTEP_ASSIGN_OR_RETURN(LocalState state, local.State());
   LOCKSTEP_RETURN_IF_ERROR(ReplayUpTo(etcd, state.revision, Instant::Never()));
   LOCKSTEP_RETURN_IF_ERROR(CopyLeases(etcd));
-  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseTtls ours, local.Leases());
-  for (const auto& [lease, time_to_live] : ours) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const LeaseList ours, local.Leases());
+  for (const auto& [lease, time_to_live] : ours.ttls) {
     if (leases_[lease] < time_to_live) {
       return Diverged(absl::StrCat("the lease ", absl::Hex(lease.value),
                                    " has a shorter TTL in etcd", kRestoreEtcd));

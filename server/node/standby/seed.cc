@@ -236,8 +236,9 @@ class Seeder {
     constexpr std::size_t kLeasesMax = 4096;
     LOCKSTEP_ASSIGN_OR_RETURN(const auto leases, etcd_files::ReadLeases(reader_, name_));
     std::vector<kv::GrantLease> grants;
-    for (const auto& [id, time_to_live] : leases) {
-      grants.push_back({{id}, time_to_live});
+    const bool with_owners = local_.stores_lease_owners();
+    for (const auto& [id, terms] : leases) {
+      grants.push_back({terms.lease, terms.time_to_live, with_owners ? terms.owner : 0});
       if (grants.size() == kLeasesMax || id == leases.rbegin()->first) {
         LOCKSTEP_RETURN_IF_ERROR(
             local_.Execute({.action = kv::StandbyCommand::Action::kSetLeases,

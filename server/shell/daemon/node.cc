@@ -213,8 +213,11 @@ class Node::Impl {
     if (path == "/" || path == "/status.json") {
       return path == "/" ? StatusPage::Html() : status_page_->Json();
     }
-    const NodeSample sample = Sample();
+    NodeSample sample = Sample();
     if (path == "/metrics") {
+      if (sample.status && sample.status->has_limited_users) {
+        sample.limited_users = ReadLimitedUsers();
+      }
       return Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
     }
     std::optional<Page> page = HealthPage(
@@ -226,6 +229,18 @@ class Node::Impl {
       metrics_.CountHealth(page->code == 200);
     }
     return page;
+  }
+
+  // Returns none if the replica is too busy.
+  std::vector<kv::UserUsage> ReadLimitedUsers() {
+    const ServiceContext& context = runtime_->context();
+    ReplyResult reply =
+        context.dispatcher->Execute(Read{.keys = {},
+                                         .consistency = Consistency::kSerializable,
+                                         .auth = kv::AuthQuery{kv::AuthQuery::Kind::kLimits}},
+                                    kv::Credentials::Member(), context.Now() + Seconds(1));
+    auto* const read = std::get_if<ReadResult>(&reply);
+    return read == nullptr ? std::vector<kv::UserUsage>() : std::move(read->auth.usage);
   }
 
   NodeSample Sample() {

@@ -1,7 +1,9 @@
 #include "server/shell/observe/diagnostics_rpc.h"
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "net/proto/inspect.pb.h"
 #include "server/node/base/text.h"
 #include "server/shell/config/etcd/flags.h"
@@ -41,6 +43,14 @@ std::string SettingsWithoutSecrets(const Settings& settings) {
   return text;
 }
 
+// A bundle is for sharing, and names no users.
+std::string MetricsWithoutUsers(const std::string& metrics) {
+  const auto has_no_user = [](absl::string_view line) {
+    return !absl::StrContains(line, "user=\"");
+  };
+  return absl::StrJoin(absl::StrSplit(metrics, '\n', has_no_user), "\n");
+}
+
 }  // namespace
 
 Rpc DiagnosticsRpc(std::function<std::string()> metrics, const NodeLog* log) {
@@ -48,7 +58,7 @@ Rpc DiagnosticsRpc(std::function<std::string()> metrics, const NodeLog* log) {
     ReturnCall(call, [metrics, log](UnaryCall& done) {
       v1::DiagnosticsResponse response;
       response.set_settings(SettingsWithoutSecrets(*done.node.settings));
-      response.set_metrics(metrics());
+      response.set_metrics(MetricsWithoutUsers(metrics()));
       response.set_warnings(log->recent_warnings());
       done.Succeed(response);
     });

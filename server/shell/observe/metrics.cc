@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "net/shell/mutex.h"
+#include "server/node/base/text.h"
 #include "server/node/base/version.h"
 #include "server/shell/observe/etcd_metrics.h"
 #include "server/shell/observe/etcd_series.h"
@@ -524,6 +525,24 @@ void AddBackups(const BackupStatus& backups, Scrape& scrape) {
                backups.failures);
 }
 
+void AddUserLimits(const kv::UserUsage& usage, Scrape& scrape) {
+  const std::string user = Quoted(usage.user);
+  for (const auto& [limit, max, used] : usage.limits) {
+    const Scrape::Labels labels = {{"user", user}, {"limit", Name(limit)}};
+    scrape.Gauge("lockstep_user_limit", "A limit of a user.", max, labels);
+    if (limit != kv::Limit::kWeight) {
+      scrape.Gauge("lockstep_user_used",
+                   "What a user uses of a limit. Watches and requests are those of this member.",
+                   used, labels);
+    }
+    if (limit == kv::Limit::kBytes) {
+      scrape.Gauge("lockstep_user_history_bytes",
+                   "The uncompacted history of the keys of a user with a limit of bytes.",
+                   usage.history_bytes, {{"user", user}});
+    }
+  }
+}
+
 std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& etcd,
                                    const EtcdMetrics::Counted& counted) {
   Scrape scrape;
@@ -538,6 +557,9 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
     scrape.Gauge("lockstep_strangers",
                  "Nodes of other clusters that have used a member's ID within the last minute.",
                  sample.status->strangers.size());
+  }
+  for (const kv::UserUsage& usage : sample.limited_users) {
+    AddUserLimits(usage, scrape);
   }
   if (sample.backups) {
     AddBackups(*sample.backups, scrape);

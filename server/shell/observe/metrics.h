@@ -29,6 +29,7 @@ struct NodeSample {
   std::optional<Status> status;         // empty if the replica did not respond in time
   v1::StatusResponse described;         // `status` as clients see it; empty without it
   std::optional<BackupStatus> backups;  // empty without backup-dir
+  std::vector<kv::UserUsage> limited_users;
   const MemoryLedger* memory = nullptr;
   QueueLengths queues;
   std::size_t waiting_responses = 0;  // not yet encoded

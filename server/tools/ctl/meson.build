@@ -4,7 +4,7 @@ ctl_src = files('job/job.cc', 'job/program.cc', 'line_reader.cc', 'output/key_li
   'commands/delete.cc', 'commands/doctor.cc', 'commands/downgrade.cc', 'commands/export.cc', 'commands/get.cc',
   'commands/import.cc', 'commands/leader.cc', 'commands/lease.cc', 'commands/lock.cc', 'commands/member.cc',
   'commands/put.cc', 'commands/recover.cc', 'commands/session.cc', 'commands/snapshot.cc', 'commands/status.cc',
-  'commands/bundle.cc', 'commands/top.cc', 'commands/usage.cc',
+  'commands/bundle.cc', 'commands/limits.cc', 'commands/top.cc', 'commands/usage.cc',
   'commands/txn.cc', 'commands/watch.cc', 'default_endpoint.cc', 'flags.cc', 'import_guard.cc', 'options.cc',
   'commands/alarm.cc', 'commands/apply.cc', 'commands/cert.cc', 'commands/history.cc', 'commands/standby.cc', 'pki.cc')
 ctl_deps = [net_dep, ctl_logic_dep, node_files_dep, os_dep, rpc_dep, settings_dep]

@@ -1,12 +1,17 @@
-// The model of etcd's Auth service.
+// The model of etcd's Auth service, and of lockstep.v1.Limits.
 
+#include <algorithm>
+#include <cstdint>
 #include <string>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "core/kv/auth/limits.h"
+#include "net/proto/limits.pb.h"
 #include "server/node/rpc/method_table.h"
 #include "sim/check/api/step.h"
+#include "sim/check/model/model_limits.h"
 #include "sim/machine/sim_crypto.h"
 
 namespace lockstep::sim {
@@ -187,6 +192,69 @@ void RoleGet(ApiStep& step, const pb::AuthRoleGetRequest& request,
   }
 }
 
+void SetLimits(ApiStep& step, const v1::SetLimitsRequest& request, v1::SetLimitsResponse&) {
+  kv::AuthChange change{.action = Action::kSetLimits, .user = request.user()};
+  step.Require(!request.limits().empty(), ApiError::kInvalid);
+  for (const v1::SetLimitsRequest::Limit& each : request.limits()) {
+    const auto* const name = std::ranges::find(kv::kLimitNames, each.name());
+    const auto limit = static_cast<kv::Limit>(name - kv::kLimitNames.begin() + 1);
+    const std::uint64_t max = each.has_max() ? each.max() : kv::kNoLimit;
+    const bool is_valid =
+        max == kv::kNoLimit ||
+        (request.user() != kv::kRoot && (each.name() != "weight" || (max >= 1 && max <= 100)));
+    step.Require(
+        name != kv::kLimitNames.end() && is_valid && change.limits.emplace(limit, max).second,
+        ApiError::kInvalid);
+  }
+  Change(step, change);
+}
+
+// Returns nullopt for a limit whose use only the member knows.
+std::optional<std::uint64_t> UseOf(const ApiState& state, const std::string& user,
+                                   kv::Limit limit) {
+  if (limit == kv::Limit::kBytes || limit == kv::Limit::kKeys) {
+    return ModelUseOf(limit, user, state.auth(), state.reference.store().At(state.revision));
+  }
+  if (limit == kv::Limit::kLeases) {
+    return std::ranges::count_if(state.reference.lease_history(), [&](const auto& each) {
+      const auto lease = state.reference.LeaseAt(each.first, state.index);
+      return lease.has_value() && lease->owner == kv::LeaseOwnerOf(user);
+    });
+  }
+  return limit == kv::Limit::kWeight ? std::optional<std::uint64_t>(0) : std::nullopt;
+}
+
+void GetLimits(ApiStep& step, const v1::GetLimitsRequest& request,
+               v1::GetLimitsResponse& response) {
+  const ModelAuth& auth = step.after.auth();
+  const std::string& wanted = request.user();
+  step.may_be_stale = request.serializable();
+  step.RequirePermission({{auth.NameOf(step.call.sender) == wanted ? Need::kUser : Need::kRoot}});
+  step.Require(wanted.empty() || auth.users.contains(wanted), ApiError::kUserNotFound);
+  const v1::GetLimitsResponse& observed = step.Observed(response);
+  response.set_node_id(observed.node_id());
+  response.set_auth_enabled(auth.is_enabled);
+  for (const auto& [name, user] : auth.users) {
+    if (user.limits.empty() || (!wanted.empty() && name != wanted)) {
+      continue;
+    }
+    const v1::LimitedUser& seen = response.users_size() < observed.users_size()
+                                      ? observed.users(response.users_size())
+                                      : v1::LimitedUser::default_instance();
+    v1::LimitedUser& added = *response.add_users();
+    added.set_user(name);
+    added.set_history_bytes(seen.history_bytes());  // sim/check/judge/exactly_once.cc checks it
+    for (const auto& [limit, max] : user.limits) {
+      const std::uint64_t reported =
+          added.limits_size() < seen.limits_size() ? seen.limits(added.limits_size()).used() : 0;
+      v1::LimitedUser::Limit& row = *added.add_limits();
+      row.set_name(Name(limit));
+      row.set_max(max);
+      row.set_used(UseOf(step.after, name, limit).value_or(reported));
+    }
+  }
+}
+
 }  // namespace auth_methods
 }  // namespace
 
@@ -209,6 +277,8 @@ std::vector<MethodModel> AuthMethods() {
       {methods::kRoleDelete.path, auth_methods::RoleDelete},
       {methods::kRoleGrantPermission.path, auth_methods::RoleGrantPermission},
       {methods::kRoleRevokePermission.path, auth_methods::RoleRevokePermission},
+      {methods::kSetLimits.path, auth_methods::SetLimits},
+      {methods::kGetLimits.path, auth_methods::GetLimits},
   };
 }
 

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"
 #include "sim/base/fail.h"
+#include "sim/check/model/model_limits.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -110,7 +111,8 @@ void ExactlyOnce::CheckNonKeyState(NodeId node, const kv::Machine& machine) cons
     const kv::LeaseInfo expected{.lease = id,
                                  .time_to_live = lease.time_to_live,
                                  .ends = ModelStore::ExpiryOf(lease),
-                                 .keys = store.KeysOf(id)};
+                                 .keys = store.KeysOf(id),
+                                 .owner = lease.owner};
     const std::optional<kv::LeaseInfo> held = machine.FindLease(id);
     if (held != expected) {
       FailAsDifferent(node, lease.entry, applied, LeaseText(held), LeaseText(expected));
@@ -119,6 +121,9 @@ void ExactlyOnce::CheckNonKeyState(NodeId node, const kv::Machine& machine) cons
   if (machine.store().leases().size() != store.leases().size()) {
     FailAsDifferent(node, applied, applied, Sentence(machine.store().leases().size(), " leases"),
                     Sentence(store.leases().size(), " leases"));
+  }
+  if (const std::string held = UsageDifference(machine, reference_.auth(), store); !held.empty()) {
+    FailAsDifferent(node, applied, applied, held, "the counts of the reference model");
   }
 }
 

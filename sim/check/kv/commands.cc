@@ -157,13 +157,18 @@ std::string AdminRecordOf(const kv::Command& command) {
   if (change == nullptr) {
     return "";
   }
+  std::string limits;
+  for (const auto& [limit, value] : change->limits) {
+    absl::StrAppend(&limits, limits.empty() ? "" : " ", Name(limit), "=",
+                    value == kv::kNoLimit ? "none" : absl::StrCat(value));
+  }
   const auto& [key, end, type] = change->permission;
   constexpr const char* kTypes[] = {"read ", "write ", "readwrite "};
   const bool grants = change->action == kv::AuthChange::Action::kGrantPermission;
   return absl::StrCat(kv::NameOf(change->action), " ",
                       change->user.empty() ? change->role + " " : change->user + " " + change->role,
                       grants ? kTypes[static_cast<int>(type)] : "",
-                      end.empty() ? key : "[" + key + ", " + end + ")");
+                      end.empty() ? key : "[" + key + ", " + end + ")", limits);
 }
 
 // Each applied entry gets a record for each key that it changes, and one if it administers the cluster.

@@ -329,7 +329,7 @@ class ReadChecker : public Checker {
     };
     if (std::ranges::none_of(wanted, explains)) {
       Fail<kAtResponse>("refusal-reason", node, "refused a read with \"",
-                        net::FromCommandError(error).text, "\", but it names only revisions from ",
+                        net::FromRejection(error).text, "\", but it names only revisions from ",
                         store.compacted(), " to ", pending.committed, ", which are readable");
     }
     context_.probes.Count(is_compacted ? Probe::kReadOfCompacted : Probe::kReadOfTheFuture);

@@ -209,6 +209,8 @@ class RefusalChecker : public Checker {
         reason == Reason::kNotLeader ? std::max(state_.followed, state_.transferred) >= arrival.step
         : reason == Reason::kInvalid || reason == Reason::kResponseTooLarge
             ? true  // checked at the forwarding member
+        : reason == Reason::kHistoryLimit
+            ? AddsData(command.value()) && HasHadLimit(credentials, kv::Limit::kBytes)
         : reason == Reason::kOverloaded ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) &&
                                               HoldsTooMuch(node, message.to, bytes)
                                         : LeaderHasReason(command.value(), reason, arrival);
@@ -359,6 +361,13 @@ class RefusalChecker : public Checker {
     return has_another && bytes > node.config().raft.uncommitted_bytes_max;
   }
 
+  // A member may be in any committed state.
+  bool HasHadLimit(const kv::Credentials& sender, kv::Limit limit) const {
+    return std::ranges::any_of(reference().auth_history(), [&](const auto& each) {
+      return each.second.LimitOf(sender, limit) != kv::kNoLimit;
+    });
+  }
+
   bool LeaderHasReason(const kv::Command& command, Reason reason, const Arrival& arrival) const {
     switch (reason) {
       case Reason::kNotReady:
@@ -421,6 +430,13 @@ class RefusalChecker : public Checker {
       }
       case Reason::kNotReady:
         return administers || was_relayed(reason);
+      case Reason::kRateLimit:
+        return !pending.request.continues_call &&
+               !std::holds_alternative<kv::RenewLease>(pending.request.body) &&
+               HasHadLimit(pending.request.credentials, kv::Limit::kRequestsPerSecond);
+      case Reason::kHistoryLimit:
+        return command.has_value() && AddsData(*command) &&
+               HasHadLimit(pending.request.credentials, kv::Limit::kBytes);
       case Reason::kNoSpace:
         return was_relayed(reason);
       default:

@@ -111,6 +111,11 @@ bool ModelAuth::IsRoot(const kv::Credentials& sender) const {
          (user != users.end() && user->second.roles.contains("root"));
 }
 
+std::uint64_t ModelAuth::LimitOf(const kv::Credentials& sender, kv::Limit limit) const {
+  const auto user = users.find(NameOf(sender));
+  return is_enabled && user != users.end() ? ValueOf(user->second.limits, limit) : kv::kNoLimit;
+}
+
 // A gap in the permissions begins at the first key of the range, or where a permission ends.
 bool ModelAuth::Covers(const std::string& user, const Need& need) const {
   std::vector<kv::KeyRange> granted;
@@ -210,7 +215,9 @@ ModelAuth::Error ModelAuth::Execute(const kv::AuthChange& change) {
   }
   const ModelAuth before = *this;
   if (const Error error =
-          change.action < AuthAction::kAddRole ? ChangeUser(change) : ChangeRole(change)) {
+          change.action < AuthAction::kAddRole || change.action == AuthAction::kSetLimits
+              ? ChangeUser(change)
+              : ChangeRole(change)) {
     return error;
   }
   revision += change.action == AuthAction::kGrantRole && *this == before ? 0 : 1;
@@ -218,7 +225,7 @@ ModelAuth::Error ModelAuth::Execute(const kv::AuthChange& change) {
 }
 
 ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
-  const auto& [action, name, role, password_hash, no_password, permission] = change;
+  const auto& [action, name, role, password_hash, no_password, permission, limits] = change;
   if (action == AuthAction::kAddUser) {
     if (name.empty()) {
       return Reason::kUserNameEmpty;
@@ -237,6 +244,15 @@ ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
     return Reason::kUserNotFound;
   }
   User& user = users.at(name);
+  if (action == AuthAction::kSetLimits) {
+    for (const auto& [limit, value] : limits) {
+      user.limits.erase(limit);
+      if (value != kv::kNoLimit) {
+        user.limits[limit] = value;
+      }
+    }
+    return std::nullopt;
+  }
   if (action == AuthAction::kRevokeRole) {
     return user.roles.erase(role) == 1 ? Error() : Reason::kRoleNotGranted;
   }
@@ -328,7 +344,8 @@ ModelAuth ModelAuth::FromRows(const kv::AuthRows& rows) {
     held.users[row.name] = {row.password_hash,
                             row.no_password,
                             row.password_revision,
-                            {row.roles.begin(), row.roles.end()}};
+                            {row.roles.begin(), row.roles.end()},
+                            row.limits};
   }
   for (const kv::RoleRow& row : rows.roles) {
     held.roles[row.name] = row.permissions;

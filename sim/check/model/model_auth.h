@@ -36,6 +36,7 @@ struct ModelAuth {
     bool no_password = false;
     std::uint64_t password_revision = 0;
     std::set<std::string> roles = {};
+    kv::UserLimits limits = {};
     friend bool operator==(const User&, const User&) = default;
   };
   struct Token {
@@ -52,6 +53,8 @@ struct ModelAuth {
   // Returns "" if the credentials identify no user.
   std::string NameOf(const kv::Credentials& sender) const;
   bool IsRoot(const kv::Credentials& sender) const;
+  // Returns kv::kNoLimit unless this limit applies to the sender.
+  std::uint64_t LimitOf(const kv::Credentials& sender, kv::Limit limit) const;
   // Whether the roles of the user, other than root, grant a need of kind kRead or kWrite.
   bool Covers(const std::string& user, const Need& need) const;
   Error Denies(const kv::Credentials& sender, const Needs& needs) const;

@@ -74,7 +74,7 @@ void ModelStore::BeginWith(const kv::Contents& contents, Revision revision) {
         row.key_value.version == 0 ? std::nullopt : std::optional(row.key_value));
   }
   for (const kv::LeaseRow& row : contents.leases) {
-    leases_[row.lease] = {row.time_to_live, row.renewed, row.number};
+    leases_[row.lease] = {row.time_to_live, row.renewed, row.number, row.owner};
   }
   revision_ = revision;
   keeps_history_ = contents.history.has_value();
@@ -439,7 +439,7 @@ kv::CommandResult ModelStore::Execute(const kv::GrantLease& command, Index index
       lease = {hasher.Number(now.value).Finish() & std::numeric_limits<std::int64_t>::max()};
     } while (lease == LeaseId() || leases_.count(lease) != 0);
   }
-  if (!leases_.emplace(lease, Lease{command.time_to_live, now, index}).second) {
+  if (!leases_.emplace(lease, Lease{command.time_to_live, now, index, command.owner}).second) {
     return Reason::kLeaseExists;
   }
   return kv::LeaseGranted{lease, command.time_to_live, revision_};

@@ -33,6 +33,7 @@ class ModelStore {
     Duration time_to_live;
     ClusterTime renewed;
     Index entry;  // the last kv::GrantLease or kv::RenewLease
+    std::uint64_t owner = 0;
   };
   using Keys = std::map<std::string, kv::KeyValue>;
 

@@ -5,10 +5,12 @@
 #include <variant>
 
 #include "core/assert.h"
+#include "core/kv/auth/limits.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "sim/base/fail.h"
+#include "sim/check/model/model_limits.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -183,7 +185,13 @@ kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
     return store_.Execute(*compact);
   }
   if (const auto* grant = std::get_if<kv::GrantLease>(&command)) {
-    return store_.Execute(*grant, index, now_);
+    if (const auto limit = LimitRefuses(command, senders_.back().user, auth_, store_)) {
+      return *limit;
+    }
+    const bool has_owner = auth_.is_enabled && cluster_version_ > raft::kOldestServedVersion;
+    return store_.Execute(kv::GrantLease{grant->lease, grant->time_to_live,
+                                         has_owner ? kv::LeaseOwnerOf(senders_.back().user) : 0},
+                          index, now_);
   }
   if (const auto* revoke = std::get_if<kv::RevokeLease>(&command)) {
     return store_.Execute(*revoke);
@@ -235,6 +243,12 @@ kv::CommandResult Reference::ExecuteOnce(const kv::Transact& command, Index inde
   if (is_in_session) {
     if (std::optional<kv::CommandResult> reply = sessions_.Admit(command)) {
       return *std::move(reply);
+    }
+  }
+  if (const std::string& user = senders_.back().user;
+      auth_.users.contains(user) && !auth_.users.at(user).limits.empty()) {
+    if (const auto limit = LimitRefuses(command, user, auth_, store_)) {
+      return *limit;
     }
   }
   kv::CommandResult result = command.invocation.has_value() ? Invoke(*command.invocation, index)

@@ -429,7 +429,8 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
     return "there is no action \"" + operation.name + "\"";
   }
   if ((operation.action == ClientAction::kAuthAdmin ||
-       operation.action == ClientAction::kAuthUser) &&
+       operation.action == ClientAction::kAuthUser ||
+       operation.action == ClientAction::kAuthTenant) &&
       plan.settings.auth == 0) {
     return "needs the setting auth, without which clients have no credentials";
   }

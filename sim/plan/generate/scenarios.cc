@@ -390,6 +390,9 @@ void AddUsers(Random random, Draft& plan) {
   if (has_alarms) {
     add(ClientAction::kAlarm, 3'000'000);
   }
+  if (random.Chance(1, 2)) {
+    add(ClientAction::kAuthTenant, Pick(random, {1'000'000, 4'000'000}));
+  }
 }
 
 // In some runs, lowers the limits of requests, sessions and responses so far that clients reach them.

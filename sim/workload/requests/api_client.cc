@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/node/rpc/method_table.h"
 #include "sim/machine/sim_crypto.h"
@@ -13,6 +14,8 @@ namespace lockstep::sim {
 namespace {
 
 using Proof = kv::Credentials::Proof;
+
+constexpr char kLimitExceeded[] = "user limit exceeded: ";
 
 // Records the values that a refused request would have written.
 void NoteRefusedValues(User& user, const google::protobuf::Message& request) {
@@ -232,7 +235,10 @@ void ApiClient::Check(const CallStart& start, const net::CallStatus& status, Api
     call.election_timeout = member.config().raft.election_timeout;
   }
   call.may_lack_space = user_.MayLackSpace();
-  if (const ApiVerdict verdict = CheckApiCall(judge.reference(), call); !verdict.is_explained) {
+  if (absl::StrContains(status.text, kLimitExceeded)) {
+    CheckLimitRefusal(start, status, call);
+  } else if (const ApiVerdict verdict = CheckApiCall(judge.reference(), call);
+             !verdict.is_explained) {
     CheckUnexplained(start, status, call, verdict);
   } else if (status.ok()) {
     user_.world.probes.Count(judge.reference().auth().IsRoot(credentials_)
@@ -249,6 +255,39 @@ void ApiClient::Check(const CallStart& start, const net::CallStatus& status, Api
   if (IsCertain(error) && !start.is_retry && !is_interrupted) {
     NoteRefusedValues(user_, call.request);
   }
+}
+
+// The reference model has decided about bytes, keys and leases, for each entry.
+void ApiClient::CheckLimitRefusal(const CallStart& start, const net::CallStatus& status,
+                                  const ApiCall& call) const {
+  const Reference& reference = user_.world.judge.reference();
+  const std::string name =
+      status.text.substr(status.text.find(kLimitExceeded) + std::size(kLimitExceeded) - 1);
+  const auto has_limit = [&](kv::Limit limit) {
+    return AnySince({}, [&](const ModelAuth& auth) {
+      return auth.LimitOf(credentials_, limit) != kv::kNoLimit;
+    });
+  };
+  const auto entry_has = [&](Reason reason) {
+    for (Index index = reference.last_index(); index > start.index; index = index.Previous()) {
+      if (reference.ResultAt(index) == kv::CommandResult(reason)) {
+        return true;
+      }
+    }
+    return false;
+  };
+  const bool is_explained =
+      name == "bytes"     ? entry_has(Reason::kBytesLimit)
+      : name == "keys"    ? entry_has(Reason::kKeysLimit)
+      : name == "leases"  ? entry_has(Reason::kLeasesLimit)
+      : name == "watches" ? has_limit(kv::Limit::kWatches)
+      : name == "requests-per-second"
+          ? has_limit(kv::Limit::kRequestsPerSecond)
+          : name.starts_with("bytes of history") && has_limit(kv::Limit::kBytes);
+  user_.Require(is_explained && status.code == absl::StatusCode::kResourceExhausted, "permissions",
+                start, "the user's limits do not explain \"" + status.text + "\" for",
+                call.request);
+  user_.world.probes.Count(Probe::kRefusedByUserLimit);
 }
 
 void ApiClient::CheckUnexplained(const CallStart& start, const net::CallStatus& status,

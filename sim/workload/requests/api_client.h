@@ -63,6 +63,9 @@ class ApiClient {
   void UseToken(std::string token);
   net::CallStatus ReadStream(NodeId member, std::string_view method, const Message& request,
                              Message& response);
+  // REQUIRES: the status reports a limit of the user.
+  void CheckLimitRefusal(const CallStart& start, const net::CallStatus& status,
+                         const ApiCall& call) const;
   void CheckUnexplained(const CallStart& start, const net::CallStatus& status, const ApiCall& call,
                         const ApiVerdict& verdict) const;
 

@@ -10,6 +10,7 @@
 #include "core/assert.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/election.pb.h"
+#include "net/proto/limits.pb.h"
 #include "server/node/rpc/method_row.h"
 #include "sim/base/pick.h"
 #include "sim/workload/requests/values.h"
@@ -353,6 +354,30 @@ void Confine(User&, v1::UpdateMemberRequest& update) {
   }
 }
 
+// Other users do not expect limits. These are so low that a few calls reach them.
+void Confine(User& user, v1::SetLimitsRequest& request) {
+  request.set_user(user.OneIn(20) ? kv::kRoot : TenantName(user));
+  if (!user.OneIn(20)) {
+    request.add_limits();
+  }
+  for (v1::SetLimitsRequest::Limit& limit : *request.mutable_limits()) {
+    limit.set_name(user.OneIn(30)
+                       ? "other"
+                       : DrawOneOf(user, {"bytes", "bytes", "bytes", "keys", "keys", "leases",
+                                          "leases", "watches", "requests-per-second", "weight"}));
+    limit.set_max(user.random.Below(limit.name() == "bytes" ? 4 * user.UniqueValue().size() : 4));
+    if (user.OneIn(8)) {
+      limit.clear_max();
+    }
+  }
+}
+
+void Confine(User& user, v1::GetLimitsRequest& request) {
+  if (!user.OneIn(4)) {
+    request.set_user(user.OneIn(3) ? "" : TenantName(user));
+  }
+}
+
 // Calls `visit` if `message` has one of these types.
 template <class... Types>
 void VisitAs(Message& message, const auto& visit) {
@@ -394,7 +419,8 @@ void Fill(User& user, Message& message, RequestShape shape) {
                                                  [&user](auto& typed) { Relate(user, typed); });
   }
   VisitAs<v1::Session, v1::TxnRequest, pb::AlarmRequest, v1::JoinClusterRequest,
-          v1::UpdateMemberRequest>(message, [&user](auto& typed) { Confine(user, typed); });
+          v1::UpdateMemberRequest, v1::SetLimitsRequest, v1::GetLimitsRequest>(
+      message, [&user](auto& typed) { Confine(user, typed); });
   if (user.OneIn(50)) {  // as a later release of a client may send
     message.GetReflection()->MutableUnknownFields(&message)->AddVarint(1000, 1);
   }

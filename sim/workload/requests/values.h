@@ -29,6 +29,9 @@ std::string DrawRoleName(User& user);
 std::string DrawPassword(User& user);
 std::string DrawOneOf(User& user, std::initializer_list<std::string_view> choices);
 
+// The only user to whom this script may give limits.
+inline std::string TenantName(const User& user) { return "tenant" + std::to_string(user.number); }
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_WORKLOAD_REQUESTS_VALUES_H_

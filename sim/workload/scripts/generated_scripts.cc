@@ -152,7 +152,8 @@ void AdministerUsers(User& user) {
 
 void CallAnyMethod(User& user, ApiClient& client) {
   CallGenerated(user, client,
-                DrawMethod(user, {{"Compact", 2},
+                DrawMethod(user, {{"Limits/", 0},
+                                  {"Compact", 2},
                                   {"KV/", 14},
                                   {"Lease/", 8},
                                   {"Get", 4},

@@ -64,6 +64,8 @@ void SendInvalidRequest(User& user);
 void AdministerUsers(User& user);
 // Makes a few calls of any kind, with a token, a certificate or no credentials.
 void ActAsUser(User& user);
+// Adds a user with limits, and makes calls as that user while its limits and permissions change.
+void ActAsTenant(User& user);
 // Raises an alarm, writes, and disarms it.
 void RaiseAlarm(User& user);
 

@@ -259,7 +259,7 @@ TEST_F(RestoreTest, KeepsAKeyWhoseLeaseIsMissing) {
                        PutRow("c", 4, {6}),
                        {ToBytes({.revision = 5, .is_delete = true}),
                         etcd_files::ValueOf({.id = {{5}, 0}, .key = "b", .create_revision = {}})}}},
-                     {"lease", {{BigEndian(5), etcd_files::LeaseRecord({5}, Seconds(9))}}}}));
+                     {"lease", {{BigEndian(5), etcd_files::LeaseRecord({{5}, Seconds(9)})}}}}));
   ASSERT_TRUE(restored.ok()) << restored.status();
   const kv::ParsedImage image = Restored(options_.data_dir);
   ASSERT_EQ(image.keys.size(), 4U);

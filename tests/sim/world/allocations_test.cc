@@ -245,6 +245,9 @@ class CrowdedMember : private Deployment {
       change({Action::kAddRole, "", name});
       change({Action::kGrantRole, name, kLargeName});
       change({Action::kGrantRole, kLargeName, name});
+      change({.action = Action::kSetLimits,
+              .user = name,
+              .limits = {{kv::Limit::kBytes, kLimit}, {kv::Limit::kWeight, 2}}});
       permit(name, "");
     }
     ExecuteOrFail(std::move(requests));

@@ -14,6 +14,7 @@
 #include "server/node/base/text.h"
 #include "server/node/etcd_files/records.h"
 #include "server/tools/ctl/command.h"
+#include "server/tools/ctl/commands/limits.h"
 #include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
@@ -55,6 +56,8 @@ std::optional<net::Error> SendAuthChange(const kv::AuthChange& change,
       return client
           .RoleRevokePermission(change.role, {change.permission.key, change.permission.end})
           .error();
+    case Action::kSetLimits:
+      break;
   }
   CORE_ASSERT(false);
 }
@@ -97,6 +100,31 @@ Printed PrintPermissions(const pb::AuthRoleGetResponse& role, bool json) {
     };
     printed.out = OkJson().Raw("permissions", JsonArray(role.perm(), to_json)).Line();
   }
+  return printed;
+}
+
+// etcd and release 0.5 have no limits.
+Printed PrintUser(net::Client& client, const std::string& name, bool json) {
+  const auto user = client.UserGet(name);
+  if (const std::optional<net::Error> error = user.error()) {
+    return PrintIncomplete(*error, /*had_effect=*/false, json);
+  }
+  const auto limits = client.GetLimits(name);
+  if (const std::optional<net::Error> error = limits.error();
+      error && error->cause != net::ErrorCause::kUnimplemented) {
+    return PrintIncomplete(*error, /*had_effect=*/false, json);
+  }
+  Printed printed = PrintNames("roles", user.value().roles(), json);
+  if (!limits.done() || limits.value().users().empty()) {
+    return printed;
+  }
+  if (json) {
+    return PrintJson(OkJson()
+                         .Raw("roles", JsonArray(user.value().roles(), JsonString))
+                         .Number("node_id", limits.value().node_id())
+                         .Raw("limits", LimitsJson(limits.value().users(0))));
+  }
+  printed.out += LimitsTable(limits.value());
   return printed;
 }
 
@@ -234,7 +262,7 @@ class AuthQueryCommand final : public Command {
       case Kind::kRoles:
         return print(context.client->RoleList(), print_roles);
       case Kind::kUser:
-        return print(context.client->UserGet(name_), print_roles);
+        return PrintUser(*context.client, name_, json);
       case Kind::kRole:
         return print(context.client->RoleGet(name_), PrintPermissions);
       default:
@@ -265,8 +293,8 @@ void AddAuth(CLI::App& app, CommandSet& commands) {
 }
 
 void AddUser(CLI::App& app, CommandSet& commands) {
-  CLI::App& user = commands.AddFamily(app, "user", "Manage users, their passwords and their roles.",
-                                      kAnySubcommand);
+  CLI::App& user = commands.AddFamily(
+      app, "user", "Manage users, their passwords, roles and limits.", kAnySubcommand);
   commands.Add<PasswordCommand>(
       user, "add", "Add a user. The password is prompted for, or read from standard input.",
       Action::kAddUser);
@@ -280,7 +308,9 @@ void AddUser(CLI::App& app, CommandSet& commands) {
   commands.Add<AuthChangeCommand>(user, "revoke-role", "Revoke a role from a user.",
                                   Action::kRevokeRole, Names::kUserAndRole);
   commands.Add<AuthQueryCommand>(user, "list", "List all users.", Kind::kUsers);
-  commands.Add<AuthQueryCommand>(user, "get", "Show the roles of a user.", Kind::kUser);
+  commands.Add<AuthQueryCommand>(
+      user, "get", "Show the roles of a user, and its limits with their use.", Kind::kUser);
+  AddSetLimits(user, commands);
 }
 
 void AddRole(CLI::App& app, CommandSet& commands) {

@@ -24,7 +24,8 @@ std::optional<IndexReport> QueryIndex(net::Client& client, Survey survey, std::u
                                       Duration timeout);
 
 Printed Print(const v1::UsageResponse& usage, bool json,
-              const std::optional<IndexReport>& index = std::nullopt);
+              const std::optional<IndexReport>& index = std::nullopt,
+              const v1::GetLimitsResponse& limits = {});
 
 struct TopOptions {
   std::vector<std::string> by = {"client", "user", "operation", "prefix"};

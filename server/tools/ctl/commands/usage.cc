@@ -11,6 +11,7 @@
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/commands/inspect.h"
+#include "server/tools/ctl/commands/limits.h"
 #include "server/tools/ctl/doctor/space_checks.h"
 #include "storage/status.h"
 
@@ -137,13 +138,21 @@ class UsageCommand final : public Command {
       return PrintFailure(usage, context.json);
     }
     std::optional<IndexReport> index;
+    v1::GetLimitsResponse limits;
     if (request_.prefix().empty()) {
+      const auto limited = context.client->GetLimits("", survey.ViewEndpoint());
+      if (limited.done()) {
+        limits = limited.value();
+      } else if (const auto error = limited.error();
+                 error && error->cause != net::ErrorCause::kUnimplemented) {
+        Log("warning: the limits of users cannot be read: " + error->text);
+      }
       index = QueryIndex(*context.client, survey, usage.value().node_id(), context.timeout / 4);
     }
     if (index && index->holders.size() > limit_) {
       index->holders.resize(limit_);
     }
-    return Print(usage.value(), context.json, index);
+    return Print(usage.value(), context.json, index, limits);
   }
 
  private:
@@ -181,7 +190,8 @@ std::optional<IndexReport> QueryIndex(net::Client& client, Survey survey, std::u
   return index;
 }
 
-Printed Print(const v1::UsageResponse& usage, bool json, const std::optional<IndexReport>& index) {
+Printed Print(const v1::UsageResponse& usage, bool json, const std::optional<IndexReport>& index,
+              const v1::GetLimitsResponse& limits) {
   if (json) {
     Json object =
         OkJson({usage.revision()})
@@ -192,6 +202,9 @@ Printed Print(const v1::UsageResponse& usage, bool json, const std::optional<Ind
             .Raw("prefixes", JsonArray(usage.prefixes(), UsageJson))
             .Raw("largest_keys", JsonArray(usage.largest_keys(), UsageJson))
             .Raw("most_rewritten_keys", JsonArray(usage.most_rewritten_keys(), UsageJson));
+    if (!limits.users().empty()) {
+      object.Raw("limits", JsonArray(limits.users(), LimitsJson));
+    }
     return PrintJson(index ? object.Raw("index", IndexJson(*index)) : object);
   }
   UsageTable tree = {{"SHARE", "KEYS", "LIVE", "HISTORY", "PREFIX"}};
@@ -206,7 +219,7 @@ Printed Print(const v1::UsageResponse& usage, bool json, const std::optional<Ind
   return PrintLine(
       absl::StrCat(Table(tree), KeyTable("LARGEST KEYS", usage.largest_keys()),
                    KeyTable("MOST REWRITTEN KEYS", usage.most_rewritten_keys()),
-                   index ? IndexTables(*index) : "", "\n",
+                   index ? IndexTables(*index) : "", LimitsTable(limits), "\n",
                    usage.node_id() == 0 ? "snapshot" : absl::StrCat("node ", usage.node_id()),
                    " at revision ", usage.revision(), ", with history since revision ",
                    std::max<std::uint64_t>(usage.compact_revision(), 1),

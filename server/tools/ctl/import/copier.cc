@@ -110,7 +110,7 @@ class Copier {
   }
 
   bool NoLeaseExpired() {
-    return !leases_.TakeExpired() || Succeeded(net::FromCommandError(Reason::kLeaseNotFound));
+    return !leases_.TakeExpired() || Succeeded(net::FromRejection(Reason::kLeaseNotFound));
   }
 
   bool Begin() {

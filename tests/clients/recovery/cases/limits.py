@@ -112,6 +112,18 @@ def quota(scene):
     scene.put(1_200_000)
 
 
+@case('a user is at its limit of bytes and of watches', flags=['--bytes=0', '--watches=0'])
+@case('a user is at its limit of requests', flags=['--requests-per-second=0'])
+def user_limit(scene, flags):
+    scene.start()
+    scene.enable_auth()
+    if not scene.is_etcd:
+        scene.member.ctl(f'--user=root:{PASSWORD}', 'user', 'set-limits', USER, *flags)
+    scene.start_revision = scene.sync()
+    scene.watch()
+    scene.put()
+
+
 @case('256 MiB of requests are incomplete, and a new one is large', size=50_000)
 @case('256 MiB of requests are incomplete, and a new one is small', size=1)
 def receive_limit(scene, size):
