@@ -14,6 +14,7 @@
 #include "core/base/parsing.h"
 #include "core/kv/auth/limits.h"
 #include "server/node/base/text.h"
+#include "server/tools/ctl/doctor/finding.h"
 #include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/output/output.h"
 
