@@ -25,6 +25,7 @@
 #include "core/replica.h"
 #include "core/replica/administration.h"
 #include "core/replica/applier.h"
+#include "core/replica/apply_priority.h"
 #include "core/replica/checkpoints.h"
 #include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
@@ -488,6 +489,7 @@ class Replica::Impl {
   Instant started_;
   Term skip_proposed_in_;
   LagTracker lag_;
+  ApplyPriority apply_priority_{config_.slice_units};
   // Durable, but reported to node_ only at WriteGate::AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
 

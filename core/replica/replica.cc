@@ -103,14 +103,17 @@ Effects Replica::Impl::TakeEffects() {
   std::ranges::move(about_leases, std::back_inserter(from_node.messages));
   lag_.Update(node_, applied());
   const bool was_awaiting_memory = footprint_.AwaitsLentMemory();
-  const bool has_more_work = CanApply() || MayInstall() || reads_.HasWork(machine_);
+  const bool can_apply = CanApply();
+  const bool has_more_work = can_apply || MayInstall() || reads_.HasWork(machine_);
   machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : footprint_.CacheBytesMax());
   Effects effects = Take(effects_);
   if (!effects.state_writes.empty()) {
     maintenance_.StateWritten(node_.now());
   }
   const kv::Effort applying = applier_.slice().Renew();
-  const kv::Effort reading = reads_.RenewSlices();
+  const kv::Effort reading = apply_priority_.EndStep(node_, applied(), applying.units, can_apply)
+                                 ? reads_.RenewSlices()
+                                 : reads_.CarrySlicesOver();
   const kv::Effort watching = watches_.RenewSlices();
   effects.work = {applying.items, reading.items, watching.items,
                   applying.units + reading.units + watching.units};

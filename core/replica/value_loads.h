@@ -25,13 +25,21 @@ class Slice {
   explicit Slice(std::uint64_t units) : units_(units) {}
 
   std::uint64_t units() const { return units_; }
-  std::uint64_t left() const { return units_ - std::min(units_, used_.units); }
+  std::uint64_t left() const { return units_ - std::min(units_, earlier_units_ + used_.units); }
   void Use(const kv::Effort& effort) { used_ += effort; }
-  // Starts the next slice, and returns the work done in this one.
-  kv::Effort Renew() { return std::exchange(used_, {}); }
+  // These end a step, and return the work done in it. The next step gets a new slice, or the rest of this one.
+  kv::Effort Renew() {
+    earlier_units_ = 0;
+    return std::exchange(used_, {});
+  }
+  kv::Effort CarryOver() {
+    earlier_units_ += used_.units;
+    return std::exchange(used_, {});
+  }
 
  private:
   std::uint64_t units_;
+  std::uint64_t earlier_units_ = 0;  // that earlier steps have used of this slice
   kv::Effort used_;
 };
 

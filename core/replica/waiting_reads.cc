@@ -406,6 +406,11 @@ kv::Effort WaitingReads::RenewSlices() {
   return effort += long_slice_.Renew();
 }
 
+kv::Effort WaitingReads::CarrySlicesOver() {
+  kv::Effort effort = short_slice_.CarryOver();
+  return effort += long_slice_.CarryOver();
+}
+
 bool WaitingReads::BlocksApply(Revision compacts_to, const Requests& requests) const {
   if (without_history_ == 0 && compacts_to == Revision()) {
     return false;

@@ -76,6 +76,8 @@ class WaitingReads {
   bool HasWork(const kv::Machine& machine) const;
   // Starts the next slices, and returns the work done in the last ones.
   kv::Effort RenewSlices();
+  // Like RenewSlices(), but the next step gets only what is left of the last ones.
+  kv::Effort CarrySlicesOver();
 
   // REQUIRES: the read has started.
   RequestPhase PhaseOf(RequestId id) const;
