@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -24,6 +25,45 @@ constexpr int kPausedContestants = 4;
 Duration ElectionTimeouts(const Contest& contest, std::int64_t count) {
   return Microseconds(count * contest.settings.election_timeout_us);
 }
+
+// Clients that repeat their requests until Stop(). Their tasks may outlive this.
+class Flood {
+ public:
+  explicit Flood(Process& process) : process_(process) {}
+
+  // Calls `step` again and again in each of `tasks` tasks.
+  void Repeat(int tasks, const std::function<void()>& step) {
+    for (int i = 0; i < tasks; ++i) {
+      ++state_->tasks;
+      process_.Start([state = state_, step] {
+        while (!state->is_stopped) {
+          step();
+        }
+        --state->tasks;
+      });
+    }
+  }
+  template <class Request>
+  void KeepInFlight(int calls, LoadClient client, const char* method, const Request& request) {
+    Repeat(calls, [=]() mutable { client.Call(method, request); });
+  }
+  // Waits for the calls in flight.
+  void Stop() {
+    state_->is_stopped = true;
+    while (state_->tasks != 0) {
+      process_.Sleep(Milliseconds(10));
+    }
+  }
+
+ private:
+  struct State {
+    bool is_stopped = false;
+    int tasks = 0;
+  };
+
+  Process& process_;
+  std::shared_ptr<State> state_ = std::make_shared<State>();
+};
 
 void RaceGreedyClients(const Contest& contest, const char* what, const char* method,
                        const LoadClient::Message& request, int calls, Duration margin = {}) {
@@ -55,16 +95,25 @@ void RaceGreedyClients(const Contest& contest, const char* what, const char* met
   }
 }
 
-// Returns a put of little size and much work: it first compares all keys of the prefix `times` times.
-pb::TxnRequest HeavyPutRequest(const std::string& prefix, int times) {
-  pb::TxnRequest request;
-  while (request.compare_size() < times) {
-    pb::Compare& compare = *SetPrefix(prefix, request.add_compare());
-    compare.set_result(pb::Compare::GREATER);
-    compare.set_version(0);
+// Returns a request of much work and a small response: it visits the keys of the prefix, and returns none.
+pb::TxnRequest ScanRequest(const Contest& contest, bool is_serializable) {
+  pb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
+  list.set_min_mod_revision(INT64_MAX);
+  list.set_serializable(is_serializable);
+  pb::TxnRequest scan;
+  while (scan.success_size() * contest.settings.saturated_keys < 512 && scan.success_size() < 64) {
+    *scan.add_success()->mutable_request_range() = list;
   }
-  request.add_success()->mutable_request_put()->set_key(absl::StrCat(kVisitPrefix, "heavy"));
-  return request;
+  return scan;
+}
+
+pb::PutRequest PutRequestOf(const char* name, std::uint64_t value_bytes) {
+  pb::PutRequest put;
+  put.set_key(absl::StrCat(kVisitPrefix, name));
+  Random random(value_bytes);
+  put.set_value(
+      RandomValue(random, {.saturated_value_bytes = static_cast<std::int64_t>(value_bytes)}));
+  return put;
 }
 
 // A keep-alive takes a few steps of its member and of the leader, but does not wait for an unrelated entry.
@@ -145,17 +194,11 @@ void GetBesideCrowd(const Contest& contest, const char* method,
 }  // namespace
 
 void CompeteWithGreedyClients(const Contest& contest) {
-  pb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
+  const pb::RangeRequest list = ListRequest(contest.prefix, /*is_descending=*/true);
   // Reads get their first slice in the order of their arrival.
   const Duration slice{contest.settings.slice_units * contest.settings.work_unit_ns};
   RaceGreedyClients(contest, "list", "KV/Range", list, 12, slice * 12);
-  // Much work for a small response.
-  pb::TxnRequest scan;
-  list.set_min_mod_revision(INT64_MAX);
-  while (scan.success_size() * contest.settings.saturated_keys < 512 && scan.success_size() < 64) {
-    *scan.add_success()->mutable_request_range() = list;
-  }
-  RaceGreedyClients(contest, "scan", "KV/Txn", scan, 10);
+  RaceGreedyClients(contest, "scan", "KV/Txn", ScanRequest(contest, /*is_serializable=*/false), 10);
   pb::PutRequest put;
   put.set_key(contest.prefix);
   put.mutable_value()->assign(static_cast<std::size_t>(contest.settings.saturated_value_bytes),
@@ -168,6 +211,88 @@ void CompeteWithGreedyClients(const Contest& contest) {
   if (slice > Duration()) {
     RenewBesideHeavyWrite(contest, slice);
   }
+}
+
+void CompeteWithSmallPuts(const Contest& contest, std::uint64_t large_bytes) {
+  constexpr int kSmallCalls = 16;
+  LoadClient client = contest.connect(false);
+  Process& process = client.process();
+  const pb::PutRequest small = PutRequestOf("small", 16);
+  const auto revision_of = [&client](const pb::PutRequest& put) {
+    pb::PutResponse response;
+    client.Call("KV/Put", put, &response);
+    return response.header().revision();
+  };
+  // Puts that commit together would leave the log empty for a moment, so each follows a different pause.
+  Flood flood(process);
+  for (int i = 0; i < kSmallCalls; ++i) {
+    flood.Repeat(1, [=, &process, other = contest.connect(false)]() mutable {
+      process.Sleep(Network::kPerfectDelayMax * i / 4);
+      other.Call("KV/Put", small);
+    });
+  }
+  for (int attempt = 0; attempt < 3; ++attempt) {
+    const std::int64_t before = revision_of(small);
+    const std::int64_t overtaken = revision_of(PutRequestOf("large", large_bytes)) - before - 1;
+    // Each other client may complete a put before the large one arrives, before its turn, and while it is forwarded.
+    if (overtaken > 4 * kSmallCalls) {
+      throw Violation("fairness",
+                      absl::StrCat("at ", client.address(), ", a put of ", large_bytes,
+                                   " bytes waited for ", overtaken, " small puts, but only ",
+                                   kSmallCalls, " were in flight at a time"));
+    }
+  }
+  flood.Stop();
+}
+
+void WriteAtBusyFollower(const Contest& leader, const Contest& follower) {
+  constexpr int kScans = 2;
+  constexpr int kPages = 4;
+  LoadClient client = follower.connect(false);
+  Process& process = client.process();
+  Flood flood(process);
+  flood.Repeat(1, [&process, writer = leader.connect(false),
+                   put = HeavyPutRequest(leader.prefix, 4)]() mutable {
+    const Instant began = process.Now();
+    writer.Call("KV/Txn", put);
+    process.Sleep((process.Now() - began) / 3);
+  });
+  // The reads are serializable, because others would pause whenever the follower lags.
+  flood.KeepInFlight(kScans, follower.connect(false), "KV/Txn",
+                     ScanRequest(follower, /*is_serializable=*/true));
+  pb::RangeRequest page = ListRequest(follower.prefix, /*is_descending=*/false);
+  page.set_serializable(true);
+  page.set_keys_only(true);
+  page.set_limit((follower.settings.slice_units + 1) / 2);  // a short read
+  flood.KeepInFlight(kPages, follower.connect(false), "KV/Range", page);
+
+  const auto check = [&](const char* what, const char* method, const LoadClient::Message& request,
+                         Duration margin) {
+    const Duration bound = ElectionTimeouts(follower, 2) + margin;
+    const Instant began = process.Now();
+    client.Call(method, request);
+    if (const Duration wait = process.Now() - began; wait > bound) {
+      throw Violation(
+          "fairness",
+          absl::StrCat("at the follower ", client.address(), ", a ", what, " took ",
+                       wait.ns / 1'000'000,
+                       " ms beside its greedy readers and the leader's writer, but may take ",
+                       bound.ns / 1'000'000));
+    }
+  };
+  // Nor may the reads starve. A get may follow the first slice of each greedy read, and reads get one slice in ten.
+  const Duration slice{follower.settings.slice_units * follower.settings.work_unit_ns};
+  const Duration earlier_reads = slice * 10 * (kScans + kPages);
+  const pb::PutRequest put = PutRequestOf("small", 16);
+  pb::RangeRequest get;
+  get.set_key(put.key());
+  get.set_serializable(true);
+  for (const Instant end = process.Now() + ElectionTimeouts(follower, 12); process.Now() < end;) {
+    check("put", "KV/Put", put, {});
+    check("get", "KV/Range", get, earlier_reads);
+    process.Sleep(ElectionTimeouts(follower, 1) / 4);
+  }
+  flood.Stop();
 }
 
 void CompeteWithPausedClients(const Contest& contest) {

@@ -21,6 +21,11 @@ struct Contest {
 // For each kind of request, two clients send many at once. Single ones of other clients must not wait for them all,
 // nor a keep-alive for one long write.
 void CompeteWithGreedyClients(const Contest& contest);
+// Other clients keep small puts in flight. A put of `large_bytes` must not wait until they pause.
+void CompeteWithSmallPuts(const Contest& contest, std::uint64_t large_bytes);
+// Greedy clients read at a follower, while a writer takes up to three quarters of the leader's time. The follower must
+// keep up, or its own writers would wait ever longer. REQUIRES: work takes time.
+void WriteAtBusyFollower(const Contest& leader, const Contest& follower);
 // For each kind of response, paused clients take the memory and stay. Another client must get its own. Deletes the keys.
 void CompeteWithPausedClients(const Contest& contest);
 // Paused clients with small responses take the memory that the data leaves. Another client must get a list of that size.

@@ -142,6 +142,23 @@ void Load::StartContests() {
   });
 }
 
+void Load::StartWriteContests(const std::string& leader, const std::string& follower,
+                              std::uint64_t large_bytes) {
+  Start([=, this] {
+    const auto at = [this](const std::string& member) {
+      return Contest{settings_, kLoadPrefix, std::bind_front(&Load::Connect, this, member)};
+    };
+    CompeteWithSmallPuts(at(leader), large_bytes);
+    if (follower.empty()) {
+      return;
+    }
+    CompeteWithSmallPuts(at(follower), large_bytes);
+    if (settings_.work_unit_ns != 0) {
+      WriteAtBusyFollower(at(leader), at(follower));
+    }
+  });
+}
+
 void Load::StartWriters() {
   for (std::size_t writer = 0; writer < puts_.size(); ++writer) {
     LoadClient client = Connect(MemberFor(writer));

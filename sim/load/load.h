@@ -39,6 +39,9 @@ class Load {
   void StartScript(const std::string& member, std::function<void(LoadClient&)> script);
   // See Settings::contests.
   void StartContests();
+  // The contests of writers that depend on their member's role. `follower` is empty if there is none.
+  void StartWriteContests(const std::string& leader, const std::string& follower,
+                          std::uint64_t large_bytes);
   // Overwrites one of a few keys through `member` in each `interval`, and compacts after every kPutsPerCompaction.
   void StartSteadyWrites(const std::string& member, Duration interval);
   // Sends serializable gets to a member that catches up. They may fail.

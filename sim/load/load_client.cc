@@ -100,6 +100,17 @@ etcdserverpb::TxnRequest WritingListRequest(const std::string& prefix) {
   return request;
 }
 
+etcdserverpb::TxnRequest HeavyPutRequest(const std::string& prefix, int times) {
+  etcdserverpb::TxnRequest request;
+  while (request.compare_size() < times) {
+    etcdserverpb::Compare& compare = *SetPrefix(prefix, request.add_compare());
+    compare.set_result(etcdserverpb::Compare::GREATER);
+    compare.set_version(0);
+  }
+  request.add_success()->mutable_request_put()->set_key(absl::StrCat(kVisitPrefix, "heavy"));
+  return request;
+}
+
 etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool with_previous) {
   etcdserverpb::WatchRequest request;
   SetPrefix(prefix, request.mutable_create_request())->set_prev_kv(with_previous);

@@ -69,6 +69,8 @@ Request* SetPrefix(std::string prefix, Request* request) {
 // A descending list cannot be streamed.
 etcdserverpb::RangeRequest ListRequest(const std::string& prefix, bool is_descending);
 etcdserverpb::TxnRequest WritingListRequest(const std::string& prefix);
+// Returns a put of little size and much work: it first compares all keys of the prefix `times` times.
+etcdserverpb::TxnRequest HeavyPutRequest(const std::string& prefix, int times);
 etcdserverpb::WatchRequest PrefixWatchRequest(const std::string& prefix, bool with_previous);
 // Returns a value of the saturated phase. It cannot be compressed.
 std::string RandomValue(Random& random, const Settings& settings);

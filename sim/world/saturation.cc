@@ -99,6 +99,9 @@ void Saturation::Run() {
   if (settings_.contests != 0 && settings_.memory_bytes != 0) {
     load_.StartContests();
     AwaitClients();
+    if (settings_.contests == 1) {
+      RunWriteContests();
+    }
   }
   if (settings_.bulk_keys != 0) {
     load_.StartBulkRequests();
@@ -122,6 +125,22 @@ void Saturation::Run() {
     CheckClientPort();
   }
   CheckLeaderIsStable();
+}
+
+void Saturation::RunWriteContests() {
+  CheckLeaderIsStable();
+  const SimNode& leader = world_.node(world_.Leader());
+  const SimNode& follower =
+      world_.node(members_.back() == leader.id() ? members_.front() : members_.back());
+  // If a request may be that large, it fits its member's share of the log only while that is empty.
+  const ReplicaConfig& config = leader.config();
+  const std::uint64_t large_bytes =
+      std::min(config.raft.uncommitted_bytes_max / members_.size(),
+               std::min(config.limits.value_bytes_max, config.limits.request_bytes_max) / 8 * 7);
+  load_.StartWriteContests(leader.addresses().client.ToString(),
+                           members_.size() == 1 ? "" : follower.addresses().client.ToString(),
+                           large_bytes);
+  AwaitClients();
 }
 
 void Saturation::CheckClientPort() {

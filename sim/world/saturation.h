@@ -43,6 +43,7 @@ class Saturation final : private NodeListener {
   void AwaitClients();
   void RunScript(NodeId member, std::function<void(LoadClient&)> script);
   void RunRounds();
+  void RunWriteContests();
   // See Settings::repeats_faults. The same member leads afterwards.
   void RepeatFaults(std::int64_t round);
   void CauseSlowRequests();
