@@ -162,7 +162,7 @@ void Load::StartWriteContests(const std::string& leader, const std::string& foll
 void Load::StartWriters() {
   for (std::size_t writer = 0; writer < puts_.size(); ++writer) {
     LoadClient client = Connect(MemberFor(writer));
-    for (std::int64_t i = 0; i < kCallsPerWriter * (writer == 0 ? 8 : 1); ++i) {
+    for (std::int64_t i = 0; i < kCallsPerWriter * (writer == 0 ? kGreedyFactor : 1); ++i) {
       Repeat([this, writer, client]() mutable {
         PutNext(client);
         puts_[writer] += is_stopped_ ? 0 : 1;

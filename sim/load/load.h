@@ -72,6 +72,8 @@ class Load {
   Duration slowest_read() const { return slowest_read_; }
 
   static constexpr std::int64_t kCallsPerWriter = 4;
+  static constexpr std::int64_t kGreedyFactor =
+      8;  // the first writer has that many times the calls
   static constexpr std::int64_t kPutsPerCompaction = 8;
 
  private:

@@ -53,12 +53,15 @@ std::uint64_t BytesInValueFiles(const Disk& disk) {
   return bytes;
 }
 
-void CheckFairness(const char* client, const std::vector<std::uint64_t>& calls) {
+// The first client is entitled to `first_shares` times as much as each other one.
+void CheckFairness(const char* client, const std::vector<std::uint64_t>& calls,
+                   std::uint64_t first_shares = 1) {
   for (std::size_t i = 0; i < calls.size(); ++i) {
-    if (calls[i] < TotalOf(calls) / calls.size() / 4) {
+    const std::uint64_t share = TotalOf(calls) / (calls.size() - 1 + first_shares);
+    if (calls[i] < share / 4) {
       throw Violation("fairness", Sentence(client, " ", i + 1, " of ", calls.size(), " completed ",
                                            calls[i], " of ", TotalOf(calls),
-                                           " calls, less than a quarter of an equal share"));
+                                           " calls, less than a quarter of a share of ", share));
     }
   }
 }
@@ -331,13 +334,13 @@ void Saturation::CheckShares() const {
                                            " puts, less than a third of the ", capacity,
                                            " that the machines allow"));
   }
-  // Connections take turns only while a member's share of the log is full. Until then, each call is served as it arrives.
+  // Connections take turns while a member's share of the log is full. Until then, each call is served as it arrives, so
+  // the shares follow the calls in flight.
   const std::uint64_t share =
       world_.node(members_.front()).config().raft.uncommitted_bytes_max / members_.size();
-  if (std::cmp_greater_equal(8 * Load::kCallsPerWriter * settings_.saturated_value_bytes,
-                             2 * share)) {
-    CheckFairness("writer", load_.puts());
-  }
+  const bool take_turns = std::cmp_greater_equal(
+      Load::kGreedyFactor * Load::kCallsPerWriter * settings_.saturated_value_bytes, 2 * share);
+  CheckFairness("writer", load_.puts(), take_turns ? 1 : Load::kGreedyFactor);
   CheckFairness("lister", load_.lists());
   if (load_.slowest_read() > election_timeout_ * 2) {
     throw Violation("fairness", Sentence("a get or an event of one key took ",
