@@ -205,6 +205,24 @@ void LogEmptyDeletes(LoadClient& client, const Settings& settings) {
   }
 }
 
+void LogHeavyAndSmallPuts(LoadClient& client, std::int64_t units, std::int64_t puts) {
+  constexpr std::int64_t kKeys = 128;
+  constexpr std::int64_t kCompares = 8;
+  etcdserverpb::TxnRequest small;
+  for (std::int64_t i = 0; i < kKeys; ++i) {
+    etcdserverpb::PutRequest& put = *small.add_success()->mutable_request_put();
+    put.set_key(absl::StrCat(kVisitPrefix, i));
+    put.set_value("v");
+  }
+  client.Call("KV/Txn", small);  // the keys that the heavy puts compare
+  for (std::int64_t done = 0; done < units; done += kCompares * kKeys) {
+    client.Call("KV/Txn", HeavyPutRequest(kVisitPrefix, kCompares));
+  }
+  for (std::int64_t done = 0; done < puts; done += kKeys) {
+    client.Call("KV/Txn", small);
+  }
+}
+
 void DeleteAndWriteAgain(LoadClient& client, const Settings& settings) {
   etcdserverpb::DeleteRangeRequest removal;
   client.Call("KV/DeleteRange", *SetPrefix(kFillingPrefix, &removal));

@@ -3,6 +3,8 @@
 #ifndef LOCKSTEP_SIM_LOAD_EXHAUSTION_H_
 #define LOCKSTEP_SIM_LOAD_EXHAUSTION_H_
 
+#include <cstdint>
+
 #include "sim/load/contests.h"
 
 namespace lockstep::sim {
@@ -15,7 +17,9 @@ void ProbeDuringBursts(const Contest& contest);
 void ExhaustMemory(const Contest& contest);
 // Logs more than a leader keeps in memory, with commands that a full store accepts.
 void LogEmptyDeletes(LoadClient& client, const Settings& settings);
-// Deletes those keys. Throws Violation if the limit outlasts its cause.
+// Logs conditional puts that take `units` of work, and then `puts` small ones. Their keys have kVisitPrefix.
+void LogHeavyAndSmallPuts(LoadClient& client, std::int64_t units, std::int64_t puts);
+// Deletes the keys of ExhaustMemory(). Throws Violation if the limit outlasts its cause.
 void DeleteAndWriteAgain(LoadClient& client, const Settings& settings);
 // Adds and deletes keys, so that they fit the index only without their history. Throws Violation if a write fails.
 void ReplaceKeys(LoadClient& client, const Settings& settings);

@@ -362,6 +362,14 @@ void Load::StartBurst(const std::string& member, std::int64_t count, std::int64_
   });
 }
 
+void Load::StartOverwriting(const std::string& member, std::int64_t count) {
+  StartScript(member, [this, count](LoadClient& client) {
+    for (std::int64_t i = 0; i < count; ++i) {
+      PutNext(client);
+    }
+  });
+}
+
 // A request whose effect does not fit the memory may be refused.
 void Load::StartBulkRequests() {
   Start([this, client = Connect(members_.front())]() mutable {

@@ -48,6 +48,8 @@ class Load {
   void StartLocalReads(const std::string& member);
   // Writes `count` values of `bytes` through `member`, one after the other.
   void StartBurst(const std::string& member, std::int64_t count, std::int64_t bytes);
+  // Overwrites `count` values through `member`, one after the other.
+  void StartOverwriting(const std::string& member, std::int64_t count);
   // Sends small requests that each affect all of Settings::bulk_keys.
   void StartBulkRequests();
   // See Settings::filling_key_bytes.

@@ -98,6 +98,9 @@ void Saturation::Run() {
   load_.Disconnect();
   if (settings_.absence_us != 0 && members_.size() >= 3) {
     CheckCatchUp();
+    if (settings_.spills_log == 2 && settings_.memory_bytes != 0 && settings_.work_unit_ns != 0) {
+      CheckSlowCatchUp();
+    }
   }
   if (settings_.contests != 0 && settings_.memory_bytes != 0) {
     load_.StartContests();
@@ -188,6 +191,15 @@ void Saturation::AwaitRecovery() {
     RunFor(election_timeout_);
     CheckLiveness(world_, since);
   } while (!world_.Settled() && world_.MajorityIsLeft());
+}
+
+void Saturation::ChangeLinks(NodeId member, void (Network::*change)(NodeId, NodeId)) {
+  for (const NodeId peer : members_) {
+    if (peer != member) {
+      (world_.network().*change)(member, peer);
+      (world_.network().*change)(peer, member);
+    }
+  }
 }
 
 // A node keeps its latest slow requests. With only a few in each round, that list would still grow in the last round.
@@ -471,6 +483,54 @@ void Saturation::CheckCatchUp() {
   AwaitClients();
 }
 
+// The entries strain each buffer in turn: heavy ones let the log run ahead, small puts leave far more in rows for
+// checkpoints than they take in the log, and values fill the log behind them.
+void Saturation::CheckSlowCatchUp() {
+  constexpr std::int64_t kRowBytes = 128;
+  constexpr std::int64_t kUnitsPerPut = 4;
+  constexpr std::int64_t kHeavyUnitsMax = 64 << 10;  // keeps the run short if the CPU is fast
+  const NodeId leader = world_.Leader();
+  SimNode& follower = world_.node(members_[members_.front() == leader ? 1 : 0]);
+  const std::int64_t values = settings_.memory_bytes / 4 / settings_.saturated_value_bytes;
+  const std::int64_t small_puts = settings_.memory_bytes / 8 / kRowBytes;
+  const Duration time_of_values = TimePerPut() * values;
+  const std::int64_t heavy_units =
+      std::min(time_of_values.ns / settings_.work_unit_ns, kHeavyUnitsMax);
+  const Duration checkpoint_time{small_puts * kUnitsPerPut * settings_.work_unit_ns};
+
+  FaultFreePeriod& fault_free = follower.machine().world.fault_free;
+  fault_free.BeginDisturbance();
+  ChangeLinks(follower.id(), &Network::Cut);
+  RunScript(leader,
+            [&](LoadClient& client) { LogHeavyAndSmallPuts(client, heavy_units, small_puts); });
+  const Index last_small_put = world_.judge().canonical().last_index();
+  load_.StartOverwriting(world_.node(leader).addresses().client.ToString(), values);
+  AwaitClients();
+  const Index last = world_.judge().canonical().last_index();
+  ChangeLinks(follower.id(), &Network::Mend);
+
+  const auto has_applied = [&follower](Index index) {
+    return follower.running() && follower.replica().machine().applied_index() >= index;
+  };
+  const SimTime slow_until = world_.now() + time_of_values + checkpoint_time * 3;
+  while (!has_applied(last_small_put) && world_.now() < slow_until) {
+    follower.machine().latency.StallState(world_.now() + checkpoint_time);
+    RunFor(checkpoint_time / 4);
+  }
+  const Duration bound = (time_of_values + checkpoint_time) * 4 + election_timeout_ * 8;
+  for (const SimTime limit = world_.now() + bound; !has_applied(last);
+       RunFor(election_timeout_ / 2)) {
+    if (world_.now() > limit) {
+      Fail("catch-up", follower, "has not caught up in ", bound.ns / 1'000'000,
+           " ms after its slow checkpoints:\n", PostMortem(world_));
+    }
+  }
+  AwaitRecovery();
+  fault_free.EndDisturbance(world_.now());
+  load_.StartCleanup();
+  AwaitClients();
+}
+
 void Saturation::CheckBurst() {
   constexpr std::int64_t kPuts = 5;
   CheckLeaderIsStable();
@@ -525,18 +585,10 @@ void Saturation::CheckFullIndex() {
     world_.node(absent).Crash();
     world_.node(absent).Start();
     AwaitRecovery();
-    const auto for_its_links = [&](void (Network::*change)(NodeId, NodeId)) {
-      for (const NodeId peer : members_) {
-        if (peer != absent) {
-          (world_.network().*change)(absent, peer);
-          (world_.network().*change)(peer, absent);
-        }
-      }
-    };
-    for_its_links(&Network::Cut);
+    ChangeLinks(absent, &Network::Cut);
     RunFor(election_timeout_ * 3);
     RunScript(leader, [this](LoadClient& client) { LogEmptyDeletes(client, settings_); });
-    for_its_links(&Network::Mend);
+    ChangeLinks(absent, &Network::Mend);
     load_.StartLocalReads(world_.node(absent).addresses().client.ToString());
     RunFor(election_timeout_ * 3 +
            Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "sim/load/load.h"
+#include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_listener.h"
 
@@ -48,6 +49,8 @@ class Saturation final : private NodeListener {
   void RepeatFaults(std::int64_t round);
   void CauseSlowRequests();
   void AwaitRecovery();
+  // Cuts or restores all links of a member.
+  void ChangeLinks(NodeId member, void (Network::*change)(NodeId, NodeId));
   void CheckLeaderIsStable() const;
   Usage UsageOf(NodeId id) const;
   void CheckShares() const;
@@ -56,6 +59,8 @@ class Saturation final : private NodeListener {
   // Returns its size, or 0.
   static std::size_t FindGrowingArray(const std::vector<Usage>& rounds);
   void CheckCatchUp();
+  // A follower receives the entries that it has missed faster than it applies them, and its checkpoints are slow.
+  void CheckSlowCatchUp();
   void CheckFullIndex();
   // Writes that fit the backlog keep their throughput while a checkpoint is slow.
   void CheckBurst();

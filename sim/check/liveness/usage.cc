@@ -1,8 +1,10 @@
 // Checks what a node uses, by the simulator's own measurements and recounts.
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string_view>
+#include <variant>
 
 #include "core/kv/mvcc/history.h"
 #include "core/kv/mvcc/versions.h"
@@ -63,6 +65,58 @@ class IndexLimitChecker : public Checker {
 
  private:
   std::uint64_t previous_bytes_ = 0;
+};
+
+// The margin also exceeds Raft's whole account. Committed entries cannot be refused, but they can wait to be applied. So
+// the rows that they leave for a checkpoint must fit beside the log.
+class RowLimitChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    for (const StateWrite& write : effects.state_writes) {
+      if (const auto* const checkpoint = std::get_if<Checkpoint>(&write)) {
+        Check(node, RowBytesOf(*checkpoint));
+      }
+    }
+  }
+
+ private:
+  // What an entry, a row or a value takes at least, apart from its content.
+  static constexpr std::uint64_t kItemBytes = 96;
+
+  // Without packed tombstones: one entry may delete all keys, and the index reserves the memory for that.
+  static std::uint64_t RowBytesOf(const Checkpoint& checkpoint) {
+    std::uint64_t bytes = 0;
+    for (const kv::Delta& delta : checkpoint.deltas) {
+      bytes += kItemBytes * delta.values.size();
+      for (const auto* const rows : {&delta.added, &delta.changed}) {
+        for (const kv::Row& row : *rows) {
+          bytes += kItemBytes + row.content.size();
+        }
+      }
+    }
+    return bytes;
+  }
+
+  void Check(const SimNode& node, std::uint64_t row_bytes) const {
+    const auto memory = static_cast<std::uint64_t>(context_.settings.memory_bytes);
+    const raft::Log& log = RaftOf(node).log();
+    const std::uint64_t log_bytes =
+        log.bytes() + kItemBytes * (log.last_index().value - log.base().index.value);
+    // The account, and the appends that are in flight when it becomes full.
+    const raft::Config& raft = node.config().raft;
+    const std::uint64_t account =
+        memory / 16 * 3 + raft.appends_in_flight_max * raft.append_bytes_max;
+    // A log is freed only by a checkpoint. So a small one is always allowed, with the entry that makes it due.
+    const std::uint64_t small = memory / 64 + memory / 32;
+    if (const std::uint64_t max = std::max(small, account - std::min(account, log_bytes));
+        row_bytes > max) {
+      Fail("machine-limits", node, "has collected ", row_bytes >> 10,
+           " KiB of rows for a checkpoint, but beside a log of ", log_bytes >> 10,
+           " KiB they may take ", max >> 10);
+    }
+  }
 };
 
 // A counter that has drifted stays wrong, so it is enough to recount now and then.
@@ -173,6 +227,7 @@ void Checkers::AddUsageCheckers() {
   AddToEach<CounterChecker>();
   if (context_.settings.memory_bytes != 0) {
     AddToEach<IndexLimitChecker>();
+    AddToAll<RowLimitChecker>();
   }
 }
 
