@@ -74,8 +74,8 @@ class Load {
   Duration slowest_read() const { return slowest_read_; }
 
   static constexpr std::int64_t kCallsPerWriter = 4;
-  static constexpr std::int64_t kGreedyFactor =
-      8;  // the first writer has that many times the calls
+  // The first writer has this many times the calls of each other one.
+  static constexpr std::int64_t kGreedyFactor = 8;
   static constexpr std::int64_t kPutsPerCompaction = 8;
 
  private:
