@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/admission/cost.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/machine/user_usage.h"
@@ -15,6 +16,10 @@ using kv::Limit;
 
 // A user may send the requests of this time at once.
 constexpr Duration kRateBurst = Seconds(1);
+
+// One write may take this much work, and this much more for each of its user's keys: enough to compare and delete all.
+constexpr std::uint64_t kWorkOfAnyWrite = 65'536;
+constexpr std::uint64_t kWorkPerOwnKey = 8;
 
 std::int64_t WholeSecondOf(Instant now) { return (now - Instant()).ns / Seconds(1).ns; }
 
@@ -84,21 +89,115 @@ std::optional<Refusal> UserLimiter::AdmitLimited(Request& request, Instant now) 
   return std::nullopt;
 }
 
-std::optional<Refusal> UserLimiter::CheckHistory(const kv::CommandView& command,
-                                                 const kv::Credentials& credentials) const {
-  if (!retention_.is_history_scarce() || !std::holds_alternative<kv::TransactView>(command)) {
-    return std::nullopt;
-  }
+std::optional<Refusal> UserLimiter::CheckWrite(const kv::CommandView& command,
+                                               const kv::Credentials& credentials) {
+  ForgetAppliedProposals();
   const kv::UserRow* const user = machine_.auth().FindLimited(credentials);
-  kv::Work work(machine_.store().history());
-  if (user == nullptr || !kv::AddsData(command) ||
-      kv::KeyUsageOf(*user, machine_.auth(), machine_.store(), work).history_bytes <=
-          ValueOf(user->limits, Limit::kBytes)) {
+  const auto* const transact = std::get_if<kv::TransactView>(&command);
+  if (user == nullptr || transact == nullptr) {
     return std::nullopt;
   }
-  return Refusal{
-      .reason = Reason::kHistoryLimit,
-      .text = "user limit exceeded: bytes of history: wait for a compaction, or raise the limit"};
+  if (TakesTooMuchWork(command, *user)) {
+    return Refusal{
+        .reason = Reason::kInvalid,
+        .text =
+            "a user with limits may not visit this many keys in a transaction that writes: read "
+            "in a separate request, or use fewer ranges"};
+  }
+  if (user->limits.contains(Limit::kBytes) && kv::AddsData(command) &&
+      TakesTooMuchHistory(transact->transaction, *user)) {
+    return Refusal{.reason = Reason::kHistoryLimit,
+                   .text = "user limit exceeded: bytes of history: wait for a compaction"};
+  }
+  return std::nullopt;
+}
+
+bool UserLimiter::TakesTooMuchWork(const kv::CommandView& command, const kv::UserRow& user) const {
+  const std::uint64_t work = CostOf(command, /*bytes=*/0, machine_.store()).work;
+  if (work <= kWorkOfAnyWrite) {
+    return false;
+  }
+  // Operations on single keys are bounded by the size of a request.
+  const std::uint64_t of_ranges = work - CostOf(command, /*bytes=*/0, kv::Store()).work;
+  return of_ranges > kWorkOfAnyWrite + kWorkPerOwnKey * kv::IndexedKeysOf(user, machine_.auth(),
+                                                                          machine_.store());
+}
+
+// Users with limits may fill half of the history's space. Beyond that, they share a quarter of it equally.
+bool UserLimiter::TakesTooMuchHistory(const kv::TransactionView& transaction,
+                                      const kv::UserRow& user) const {
+  const auto found = proposed_by_user_.find(user.name);
+  const PutBytes before = found == proposed_by_user_.end() ? PutBytes() : found->second;
+  PutBytes puts = before;
+  AddPuts(transaction, puts);
+  const std::uint64_t of_all_users = proposed_bytes_ + puts.all - before.all;
+  for (const auto& [used, max] : retention_.history_space()) {
+    if (used + of_all_users <= max / 2) {
+      continue;
+    }
+    kv::Work work(machine_.store().history());
+    const kv::KeyUsage usage = kv::KeyUsageOf(user, machine_.auth(), machine_.store(), work);
+    // New keys add no history, but what exceeds the limit cannot all be new keys.
+    const std::uint64_t limit = ValueOf(user.limits, Limit::kBytes);
+    const std::uint64_t headroom = limit - std::min(limit, usage.bytes);
+    const std::uint64_t added =
+        std::max(puts.of_existing_keys, before.all - std::min(before.all, headroom));
+    if (usage.history_bytes + added > max / 4 / machine_.auth().limited_users().size() &&
+        used + proposed_bytes_ - before.all + added > max / 2) {
+      return true;
+    }
+  }
+  return false;
+}
+
+void UserLimiter::AddPuts(const kv::TransactionView& transaction, PutBytes& bytes) const {
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::OperationView& operation : *branch) {
+      if (operation.kind == kv::OperationView::Kind::kNested) {
+        AddPuts(transaction.nested[operation.index], bytes);
+      } else if (operation.kind == kv::OperationView::Kind::kPut) {
+        const kv::Version* const current = machine_.store().history().Find(operation.key);
+        const std::uint64_t old_size = current == nullptr ? 0 : current->value_size();
+        const std::uint64_t size =
+            operation.key.size() + std::max(old_size, operation.value_size());
+        bytes.all += size;
+        bytes.of_existing_keys += current == nullptr ? 0 : size + kv::Version::kPutBytes;
+      }
+    }
+  }
+}
+
+void UserLimiter::Proposed(const kv::CommandView& command, const kv::Credentials& credentials,
+                           Index index) {
+  const kv::UserRow* const user = machine_.auth().FindLimited(credentials);
+  const auto* const transact = std::get_if<kv::TransactView>(&command);
+  if (user == nullptr || transact == nullptr || !user->limits.contains(Limit::kBytes)) {
+    return;
+  }
+  PutBytes bytes;
+  AddPuts(transact->transaction, bytes);
+  if (bytes.all != 0) {
+    PutBytes& sum = proposed_by_user_[user->name];
+    sum = {sum.all + bytes.all, sum.of_existing_keys + bytes.of_existing_keys};
+    proposed_bytes_ += bytes.all;
+    proposals_.push_back({index, user->name, bytes});
+  }
+}
+
+// Those of an earlier term may have been overwritten.
+void UserLimiter::ForgetAppliedProposals() {
+  const bool is_new_term = std::exchange(term_, node_.current_term()) != node_.current_term();
+  for (;
+       !proposals_.empty() && (is_new_term || proposals_.front().index <= machine_.applied_index());
+       proposals_.pop_front()) {
+    const auto& [index, user, bytes] = proposals_.front();
+    PutBytes& sum = proposed_by_user_.at(user);
+    sum = {sum.all - bytes.all, sum.of_existing_keys - bytes.of_existing_keys};
+    proposed_bytes_ -= bytes.all;
+    if (sum.all == 0) {
+      proposed_by_user_.erase(user);
+    }
+  }
 }
 
 kv::UserUsage UserLimiter::UsageOf(const std::string& name, kv::Work& work) const {

@@ -1,11 +1,12 @@
 // Turns a user's limits into inputs of admission: whether a request is within its rate, which client it counts as, and
-// whether it may add to the history. It also reports the use of all limits. The state machine checks bytes, keys and
+// whether the log may take its write. It also reports the use of all limits. The state machine checks bytes, keys and
 // leases, because those are replicated.
 
 #ifndef LOCKSTEP_CORE_ADMISSION_USER_LIMITER_H_
 #define LOCKSTEP_CORE_ADMISSION_USER_LIMITER_H_
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -33,14 +34,26 @@ class UserLimiter {
     return machine_.auth().limited_users().empty() && senders_.empty() ? std::nullopt
                                                                        : AdmitLimited(request, now);
   }
-  // Returns a refusal if the command could cause an early compaction, which would cost all users their history.
-  std::optional<Refusal> CheckHistory(const kv::CommandView& command,
-                                      const kv::Credentials& credentials) const;
+  // At a leader, returns a refusal if the command would make all other writes wait for long, or could cause an early
+  // compaction, which costs all users their history. Proposed() must follow if the log takes the command.
+  std::optional<Refusal> CheckWrite(const kv::CommandView& command,
+                                    const kv::Credentials& credentials);
+  void Proposed(const kv::CommandView& command, const kv::Credentials& credentials, Index index);
 
   // REQUIRES: the user exists.
   kv::UserUsage UsageOf(const std::string& name, kv::Work& work) const;
 
  private:
+  struct PutBytes {
+    std::uint64_t all = 0;
+    std::uint64_t of_existing_keys = 0;
+  };
+  // A write of a user with a limit of bytes, which is not applied yet.
+  struct Proposal {
+    Index index;
+    std::string user;
+    PutBytes bytes;
+  };
   // What this member knows of a user's recent requests.
   struct Sender {
     // When it would have the whole burst again: the generic cell rate algorithm (ITU-T I.371).
@@ -55,6 +68,10 @@ class UserLimiter {
   };
 
   std::optional<Refusal> AdmitLimited(Request& request, Instant now);
+  void AddPuts(const kv::TransactionView& transaction, PutBytes& bytes) const;
+  bool TakesTooMuchWork(const kv::CommandView& command, const kv::UserRow& user) const;
+  bool TakesTooMuchHistory(const kv::TransactionView& transaction, const kv::UserRow& user) const;
+  void ForgetAppliedProposals();
 
   const raft::Node& node_;
   const kv::Machine& machine_;
@@ -62,6 +79,11 @@ class UserLimiter {
   const Retention& retention_;
   std::map<std::string, Sender, std::less<>> senders_;
   std::uint64_t auth_revision_ = 0;  // when senders_ last had only users with limits
+  std::deque<Proposal> proposals_;
+  // Sums over proposals_.
+  std::map<std::string, PutBytes, std::less<>> proposed_by_user_;
+  std::uint64_t proposed_bytes_ = 0;
+  Term term_;  // of the proposals
 };
 
 }  // namespace lockstep

@@ -26,14 +26,14 @@ bool MayKeepValues(const kv::TransactionView& transaction) {
 }  // namespace
 
 WriteGate::WriteGate(const ReplicaConfig& config, raft::Node* node, const kv::Machine& machine,
-                     const Checkpoints& checkpoints, const Footprint& footprint,
-                     const UserLimiter& users, Remedies remedies)
+                     const Checkpoints& checkpoints, const Footprint& footprint, UserLimiter* users,
+                     Remedies remedies)
     : config_(config),
       node_(*node),
       machine_(machine),
       checkpoints_(checkpoints),
       footprint_(footprint),
-      users_(users),
+      users_(*users),
       budget_(footprint.ledger().budget()),
       remedies_(std::move(remedies)),
       pacer_(config.backlog_bytes_max, config.raft.disk_stall_timeout) {}
@@ -66,7 +66,7 @@ WaitReason WriteGate::Close(WaitReason reason, bool holds_all) {
 WriteGate::Outcome WriteGate::Propose(const kv::CommandView& command, const Bytes& payload,
                                       const kv::Credentials& credentials, Instant now) {
   // This comes first, since a command that does not fit the index erases the history.
-  if (std::optional<Refusal> refusal = users_.CheckHistory(command, credentials)) {
+  if (std::optional<Refusal> refusal = users_.CheckWrite(command, credentials)) {
     return *std::move(refusal);
   }
   const auto* const transact = std::get_if<kv::TransactView>(&command);
@@ -94,6 +94,7 @@ WriteGate::Outcome WriteGate::Propose(const kv::CommandView& command, const Byte
   const auto proposed = node_.Propose(payload, now);
   if (const auto* const position = std::get_if<raft::LogPosition>(&proposed)) {
     growth_.Proposed(position->index, growth);
+    users_.Proposed(command, credentials, position->index);
     return *position;
   }
   switch (std::get<raft::ProposalRefusal>(proposed)) {

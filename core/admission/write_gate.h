@@ -31,9 +31,9 @@ class WriteGate {
     std::function<void()> report_shortage;
   };
 
-  // The references and `node` must outlive this.
+  // The references and pointers must outlive this.
   WriteGate(const ReplicaConfig& config, raft::Node* node, const kv::Machine& machine,
-            const Checkpoints& checkpoints, const Footprint& footprint, const UserLimiter& users,
+            const Checkpoints& checkpoints, const Footprint& footprint, UserLimiter* users,
             Remedies remedies);
 
   // Returns what all commands of this class wait for, at a leader or before they are forwarded.
@@ -106,7 +106,7 @@ class WriteGate {
   const kv::Machine& machine_;
   const Checkpoints& checkpoints_;
   const Footprint& footprint_;
-  const UserLimiter& users_;
+  UserLimiter& users_;
   const Budget& budget_;
   Remedies remedies_;
   IndexGrowth growth_;

@@ -67,7 +67,7 @@ class Replica::Impl {
                  {config.slice_units, config.load_bytes}, &loads_, &memory_),
         footprint_(config_, &memory_, node_, machine_, checkpoints_, watches_),
         users_(node_, machine_, watches_, retention_),
-        gate_(config_, &node_, machine_, checkpoints_, footprint_, users_,
+        gate_(config_, &node_, machine_, checkpoints_, footprint_, &users_,
               {.erase_history = [this] { EraseHistory(); },
                .report_shortage = [this] { ReportShortage(); }}),
         readiness_(node_, machine_, digests_, gate_),

@@ -35,21 +35,22 @@ std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
   const std::uint64_t index_left =
       index_bytes_ -
       std::min<std::uint64_t>(index_bytes_, history.reserved_bytes() + other_index_bytes);
-  const auto is_too_large = [&](std::uint64_t factor) {
-    const std::uint64_t bytes = factor * history.past_bytes();
-    return bytes > (bytes_ == 0 ? free_bytes / 2 : std::min(bytes_, free_bytes / 2)) ||
-           (index_left < factor * (index_bytes_ / 8) && bytes > index_left / 2);
-  };
+  const std::uint64_t bytes_max = bytes_ == 0 ? free_bytes / 2 : std::min(bytes_, free_bytes / 2);
   const std::uint64_t past_versions = history.version_count() - history.size();
-  is_history_scarce_ =
-      is_too_large(2) || (index_bytes_ != 0 && past_versions != 0 &&
-                          history.bytes() / history.version_count() * past_versions > index_left);
+  const std::uint64_t in_index =
+      past_versions == 0 ? 0 : history.bytes() / history.version_count() * past_versions;
+  // The bound of a nearly full index is announced before it applies.
+  history_space_[0] = {history.past_bytes(), index_left < index_bytes_ / 4
+                                                 ? std::min(bytes_max, index_left / 2)
+                                                 : bytes_max};
+  history_space_[1] = index_bytes_ == 0 ? Space() : Space{in_index, in_index + index_left};
   // During a sweep, past_bytes() still includes compacted versions.
   if (!history.is_sweeping() && history.past_bytes() > 0) {
     const std::uint64_t revisions = machine.revision().value - history.compacted().value;
     if (free_bytes == 0) {
       due = machine.revision();
-    } else if (is_too_large(1)) {
+    } else if (history.past_bytes() > bytes_max ||
+               (index_left < index_bytes_ / 8 && history.past_bytes() > index_left / 2)) {
       // Compact the oldest quarter. If that is not enough, the next one follows.
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
     }

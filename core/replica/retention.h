@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_RETENTION_H_
 #define LOCKSTEP_CORE_REPLICA_RETENTION_H_
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -36,8 +37,13 @@ class Retention {
   // Returns true if lack of space, rather than age or count, made DueCompaction() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }
 
-  // Whether the history was half as large as it may be, at the last DueCompaction().
-  bool is_history_scarce() const { return is_history_scarce_; }
+  // What the history takes of the size beyond which it is compacted early, and of the index's memory that the rest
+  // leaves to it. As of the last DueCompaction().
+  struct Space {
+    std::uint64_t used = 0;
+    std::uint64_t max = kv::kNoLimit;
+  };
+  const std::array<Space, 2>& history_space() const { return history_space_; }
 
   std::size_t size() const { return marks_.size(); }
 
@@ -58,7 +64,7 @@ class Retention {
   Revision expired_;   // by age or count; it stays due until a leader has compacted it
   Revision proposed_;  // the last result of DueCompaction()
   Instant proposed_at_;
-  bool is_history_scarce_ = false;
+  std::array<Space, 2> history_space_;
 };
 
 }  // namespace lockstep

@@ -115,7 +115,8 @@ void Watcher::Lose(Error error) {
   stream_ = nullptr;
   member_.clear();
   last_error_ = absl::StrCat(address_, ": ", error.text);
-  if (error.kind == ErrorKind::kInvalid) {
+  // A watch that resumes may still count towards its user's limit, until the member notices the lost connection.
+  if (error.kind == ErrorKind::kInvalid || (error.kind == ErrorKind::kNoSpace && begun_ == 0)) {
     End(error);
   } else {
     caller_.environment().Sleep(kPause);

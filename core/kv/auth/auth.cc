@@ -15,6 +15,9 @@ namespace {
 using Action = AuthChange::Action;
 using Proof = Credentials::Proof;
 
+// As kTokensMax, for one user with limits.
+constexpr std::size_t kTokensOfLimitedUserMax = 1000;
+
 std::pair<ClusterTime, Index> ExpiryOf(const TokenRow& token) {
   const std::uint64_t left = std::numeric_limits<std::uint64_t>::max() - token.renewed.value;
   const auto time_to_live =
@@ -541,6 +544,13 @@ std::optional<Reason> Auth::Execute(const LogIn& log_in, Index index, ClusterTim
   if (user == nullptr ||
       (!log_in.password_hash.empty() && user->password_hash != log_in.password_hash)) {
     return Reason::kAuthFailed;
+  }
+  if (!user->limits.empty()) {
+    std::vector<std::pair<ClusterTime, Index>> own;
+    for (const auto& [number, token] : tokens_) {
+      if (token.user == user->name) own.push_back(ExpiryOf(token));
+    }
+    if (own.size() >= kTokensOfLimitedUserMax) RemoveToken(std::ranges::min(own).second);
   }
   if (tokens_.size() >= kTokensMax) RemoveToken(expiries_.begin()->second);
   AddToken({index, log_in.user, log_in.token_digest, log_in.time_to_live, now});

@@ -21,6 +21,12 @@ void AddWritable(std::string_view role, const Auth& auth, std::vector<KeyInterva
   for (const auto& [begin, end] : auth.WritableBy(role)) intervals.push_back({begin, end});
 }
 
+std::vector<KeyInterval> WritableKeysOf(const UserRow& user, const Auth& auth) {
+  std::vector<KeyInterval> intervals;
+  for (const std::string& role : user.roles) AddWritable(role, auth, intervals);
+  return user.roles.size() > 1 ? UnionOf(std::move(intervals)) : intervals;
+}
+
 }  // namespace
 
 Task<> CountKeysOfUsers(const Auth& auth, Store& store, Work& work) {
@@ -43,11 +49,18 @@ Task<> CountKeysOfUsers(const Auth& auth, Store& store, Work& work) {
 
 KeyUsage KeyUsageOf(const UserRow& user, const Auth& auth, const Store& store, Work& work) {
   if (!HasKeyLimits(user)) return {};
-  std::vector<KeyInterval> intervals;
-  for (const std::string& role : user.roles) AddWritable(role, auth, intervals);
+  const std::vector<KeyInterval> intervals = WritableKeysOf(user, auth);
   work.Spend(intervals.size());
-  if (user.roles.size() > 1) intervals = UnionOf(std::move(intervals));
   return store.history().usage().Sum(intervals);
+}
+
+std::uint64_t IndexedKeysOf(const UserRow& user, const Auth& auth, const Store& store) {
+  std::uint64_t keys = 0;
+  for (const auto& [begin, end] : WritableKeysOf(user, auth)) {
+    keys +=
+        store.history().CountWithDeleted({std::string(begin), std::string(end.value_or(kNoEnd))});
+  }
+  return keys;
 }
 
 std::uint64_t LeaseCountOf(const UserRow& user, const Store& store) {

@@ -18,6 +18,8 @@ Task<> CountKeysOfUsers(const Auth& auth, Store& store, Work& work);
 
 // Returns zeros unless the user has a limit of bytes or of keys.
 KeyUsage KeyUsageOf(const UserRow& user, const Auth& auth, const Store& store, Work& work);
+// Counts the keys that the user may write, with the deleted ones that still have history.
+std::uint64_t IndexedKeysOf(const UserRow& user, const Auth& auth, const Store& store);
 std::uint64_t LeaseCountOf(const UserRow& user, const Store& store);
 // A user who is at or beyond a limit has none of it left.
 Headroom HeadroomOf(const UserRow& user, const Auth& auth, const Store& store, Work& work);

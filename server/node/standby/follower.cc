@@ -23,9 +23,11 @@ constexpr Duration kUndoTimeout = Seconds(10);
 constexpr Duration kDownloadPauseMax = Seconds(300);
 constexpr std::size_t kLeasesPerEntry = 4096;
 
-// The auth revision of etcd 3.4 is unknown, but then it has no users.
-bool HaveSameUsers(const kv::AuthRow& theirs, const kv::AuthRow& ours) {
-  return theirs == ours || (theirs.revision == 0 && !ours.is_enabled);
+// The auth revision of etcd 3.4 is unknown, but then it has no users. A standby that copied the users before its upgrade
+// has the same auth revision, but not their limits.
+bool HaveSameUsers(const RemoteState& theirs, const LocalState& ours) {
+  return (theirs.auth == ours.auth && (ours.has_limits || !theirs.has_limits)) ||
+         (theirs.auth.revision == 0 && !ours.auth.is_enabled);
 }
 
 // Returns the changes that turn `ours` into `theirs`.
@@ -191,7 +193,7 @@ absl::StatusOr<Instant> Follower::Poll(const Member& source, Instant began) {
   }
   LOCKSTEP_RETURN_IF_ERROR(RecordSource(source, theirs, &state));
   LOCKSTEP_RETURN_IF_ERROR(EnsureOtherClusterId(local, &state));
-  LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs.auth, state.auth));
+  LOCKSTEP_RETURN_IF_ERROR(CopyUsersIfChanged(source, theirs, state));
   if (local.node().Now() >= next_lease_poll_) {
     const Instant start = local.node().Now();
     LOCKSTEP_ASSIGN_OR_RETURN(known_leases_, source.Leases(known_leases_.ttls));
@@ -210,8 +212,8 @@ absl::StatusOr<Instant> Follower::Poll(const Member& source, Instant began) {
   return hurries ? began : began + kPollInterval;
 }
 
-absl::Status Follower::CopyUsersIfChanged(const Member& source, const kv::AuthRow& theirs,
-                                          const kv::AuthRow& ours) {
+absl::Status Follower::CopyUsersIfChanged(const Member& source, const RemoteState& theirs,
+                                          const LocalState& ours) {
   if (is_copying_users_) {
     return users_error_;
   }
@@ -242,7 +244,7 @@ absl::Status Follower::Prepare(Member& source, const LocalState& state) {
   const Local& local = source.local();
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, LiftOwnFences(source, state));
   LOCKSTEP_RETURN_IF_ERROR(CheckNoOtherFence(theirs, state.fence()));
-  if (is_copying_users_ || !HaveSameUsers(theirs.auth, state.auth)) {
+  if (is_copying_users_ || !HaveSameUsers(theirs, state)) {
     return NotReady("the standby is still copying the source's users and roles");
   }
   if (state.link.switchover() == Link::BEGUN) {
@@ -316,7 +318,7 @@ absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
     return absl::FailedPreconditionError("the fence at the source was lifted");
   }
   // The last revisions would wait for the users, which only a poll copies.
-  if (!HaveSameUsers(theirs.auth, state.auth)) {
+  if (!HaveSameUsers(theirs, state)) {
     return absl::FailedPreconditionError(
         "the source's users or roles have just changed: try again");
   }
@@ -332,7 +334,7 @@ absl::Status Follower::FenceAndTakeOver(Member source, LocalState state) {
                      ", but not that lease: put or delete those keys there"));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(state, local.State());
-  if (!HaveSameUsers(theirs.auth, state.auth)) {
+  if (!HaveSameUsers(theirs, state)) {
     return absl::FailedPreconditionError(
         "the source's users or roles have just changed: try again");
   }

@@ -24,8 +24,8 @@ class Follower final : public Worker {
   absl::StatusOr<Instant> Poll(const Member& source, Instant began);
   void ReplicateUntilStopped(Remote remote);
   // Starts to copy the users if they differ. Returns the error of the last copy.
-  absl::Status CopyUsersIfChanged(const Member& source, const kv::AuthRow& theirs,
-                                  const kv::AuthRow& ours);
+  absl::Status CopyUsersIfChanged(const Member& source, const RemoteState& theirs,
+                                  const LocalState& ours);
   absl::Status Prepare(Member& source, const LocalState& state);
   absl::Status FenceAndTakeOver(Member source, LocalState state);
 

@@ -56,7 +56,8 @@ absl::StatusOr<LocalState> Local::State() const {
                                   .compacted = machine.store().history().compacted(),
                                   .auth = machine.auth().state(),
                                   .origin = machine.membership().membership.origin.value,
-                                  .cluster_version = machine.rules()};
+                                  .cluster_version = machine.rules(),
+                                  .has_limits = !machine.auth().limited_users().empty()};
                             }));
   if (!state.link.ParseFromString(state.standby.link)) {
     return absl::InternalError("the stored link to the other cluster cannot be decoded");

@@ -43,6 +43,7 @@ struct LocalState {
   kv::AuthRow auth;
   std::uint64_t origin = 0;
   std::uint32_t cluster_version = 0;
+  bool has_limits = false;  // some user has limits
 
   kv::ClusterMode mode() const { return standby.mode; }
   bool is_standby() const {

@@ -163,6 +163,7 @@ v1::SourceState SourceStateOf(const LocalState& state) {
   }
   source.set_auth_enabled(state.auth.is_enabled);
   source.set_auth_revision(state.auth.revision);
+  source.set_has_limits(state.has_limits);
   *source.mutable_predecessors() = state.link.predecessors();
   return source;
 }

@@ -173,7 +173,8 @@ absl::StatusOr<RemoteState> Member::State() const {
     return RemoteState{.is_standby = state.is_standby(),
                        .fences = {state.fences().begin(), state.fences().end()},
                        .auth = {state.auth_enabled(), state.auth_revision()},
-                       .predecessors = {state.predecessors().begin(), state.predecessors().end()}};
+                       .predecessors = {state.predecessors().begin(), state.predecessors().end()},
+                       .has_limits = state.has_limits()};
   }
   RemoteState state;
   LOCKSTEP_ASSIGN_OR_RETURN(state.fences, Alarms(pb::CORRUPT));

@@ -35,6 +35,7 @@ struct RemoteState {
   std::vector<std::uint64_t> fences;
   kv::AuthRow auth;
   std::vector<v1::Predecessor> predecessors = {};
+  bool has_limits = false;
 };
 
 // Errors name the address. Besides IsCompacted(), they are:

@@ -138,6 +138,26 @@ TEST_F(UserLimitsTest, LeasesCountFromBeforeTheLimit) {
   EXPECT_EQ(Try("ada", GrantLease{{3}, Seconds(60)}), kAccepted);
 }
 
+TEST_F(UserLimitsTest, LoginsEvictOnlyTheUsersOwnTokens) {
+  Try(kRoot, LimitsOfAda({{Limit::kKeys, 1}}));
+  const auto log_in = [this](const std::string& user) {
+    const raft::Entry entry =
+        m_.log.Next(raft::EntryKind::kCommand,
+                    EncodeCommand(LogIn{user, "", "digest", Seconds(60)}, Credentials::Member()));
+    m_.machine.Apply(entry);
+    return Credentials{Credentials::Proof::kToken, "digest", entry.index.value};
+  };
+  const Credentials of_root = log_in(kRoot);
+  const Credentials first = log_in("ada");
+  const Credentials second = log_in("ada");
+  for (int i = 0; i < 999; ++i) {
+    log_in("ada");
+  }
+  EXPECT_EQ(m_.machine.auth().Resolve(of_root).name, kRoot);
+  EXPECT_EQ(m_.machine.auth().Resolve(first).error, Reason::kInvalidToken);
+  EXPECT_EQ(m_.machine.auth().Resolve(second).name, "ada");
+}
+
 TEST_F(UserLimitsTest, AChangeKeepsTheOtherLimits) {
   Try(kRoot, LimitsOfAda({{Limit::kKeys, 0}, {Limit::kBytes, 0}}));
   EXPECT_EQ(Try("ada", LimitsOfAda({{Limit::kKeys, kNoLimit}})), Reason::kPermissionDenied);
@@ -234,6 +254,49 @@ TEST_F(LimitedReplicaTest, OverwritesCostOthersNoHistory) {
   Call(kRoot, Compact{replicas_.StatusOf(1).summary.revision});
   replicas_.Run(Seconds(2));
   EXPECT_EQ(Call("ada", put), kAccepted);
+}
+
+TEST_F(LimitedReplicaTest, WritesInFlightCountAsHistory) {
+  Call(kRoot, LimitsOfAda({{Limit::kBytes, 1'000'000}}));
+  const Transact put = PutCommand("a/1", std::string(5000, 'v'));
+  ASSERT_EQ(Call("ada", put), kAccepted);
+  replicas_.PauseLogs();
+  for (int i = 0; i < 100; ++i) {
+    Send("ada", put);
+  }
+  replicas_.ResumeLogs();
+  Call(kRoot, put);
+  replicas_.Run(Seconds(2));
+  EXPECT_GT(replicas_.StatusOf(1).summary.revision, Revision{8});
+  EXPECT_EQ(replicas_.StatusOf(1).compacted, Revision());
+}
+
+TEST_F(LimitedReplicaTest, AUserKeepsItsShareOfAHistoryThatOthersHaveFilled) {
+  Call(kRoot, LimitsOfAda({{Limit::kBytes, 10}}));
+  for (int i = 0; i < 80; ++i) {
+    ASSERT_EQ(Call(kRoot, PutCommand("b", std::string(1000, 'v'))), kAccepted);
+    ASSERT_EQ(Call("ada", PutCommand("a/1", "v")), kAccepted);
+  }
+}
+
+TEST_F(LimitedReplicaTest, OneWriteMayNotVisitItsKeysOverAndOver) {
+  for (int batch = 0; batch < 200; ++batch) {
+    std::vector<Operation> puts;
+    puts.reserve(100);
+    for (int i = 0; i < 100; ++i) {
+      puts.emplace_back(Put{"a/" + std::to_string(100 * batch + i), ""});
+    }
+    ASSERT_EQ(Call("ada", Operations(std::move(puts))), kAccepted);
+  }
+  Call(kRoot, LimitsOfAda({{Limit::kWeight, 1}}));
+  Transact heavy = Operations({DeleteRange{{"a/", "a0"}, /*without_previous=*/true}});
+  heavy.transaction.conditions.resize(
+      20,
+      {.key = "a/", .target = Target::kVersion, .comparison = Comparison::kGreater, .end = "a0"});
+  EXPECT_EQ(Call("ada", heavy), Reason::kInvalid);
+  heavy.transaction.conditions.resize(2);
+  EXPECT_EQ(Call("ada", heavy), kAccepted);
+  EXPECT_EQ(replicas_.StatusOf(1).keys, 0U);
 }
 
 // Returns how many of ada's puts start at once, when each comes from another connection.

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from harness import Writer, run, wait
+from harness.standby import follow
 
 
 @pytest.fixture
@@ -72,3 +73,14 @@ def test_partial_upgrade_can_be_rolled_back(cluster, old_programs):
             switch_release(member, writer, roll_back_to=old_programs)
     for member in cluster:
         member.wait_value('large-11', large)
+
+
+def test_standby_fetches_the_limits_of_users_once_it_is_upgraded(new_cluster, old_programs):
+    source = new_cluster().start().leader()
+    source.ctl('user', 'add', 'app', '--no-password')
+    source.ctl('user', 'set-limits', 'app', '--keys=1')
+    standby = new_cluster().start(programs=old_programs).leader()
+    follow(standby, source.client_url)
+    standby.stop()
+    standby.start()
+    wait('the limit', lambda: standby.metrics().get('lockstep_user_limit{limit="keys",user="app"}') == 1)

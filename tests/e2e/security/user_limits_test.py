@@ -137,6 +137,7 @@ def test_watches_and_waiting_locks_count_until_they_end(member):
     refused = lock.future({'name': b'alice/lock'}, TIMEOUT_S, token)
     assert (refused.code(), refused.details()) == (EXHAUSTED, 'etcdserver: user limit exceeded: watches')
     assert limits(member)['watches'] == {'max': 1, 'used': 1}
+    assert 'watches (no-space)' in member.ctl(user_flag('alice'), 'watch', 'alice/k', code=4).stderr
     first.close()
     wait('the end of the watch', lambda: limits(member)['watches']['used'] == 0)
     assert create()[1] is None

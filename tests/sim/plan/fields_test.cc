@@ -51,6 +51,7 @@ class FieldValues {
   };
 
   void Add(const std::string& name, const Bytes& value) { Add(name, std::string(value.view())); }
+  void Add(const std::string& name, const kv::UserLimits& limits) { Add(name, limits.size()); }
   void Add(const std::string& name, const std::string& value) {
     Seen& field = fields_[name];
     if (field.values.size() < field.wanted) {
@@ -148,12 +149,12 @@ FIELDS(kv::CloseSession, session)
 FIELDS(kv::Invocation, machine, input)
 FIELDS(kv::Transact, session, sequence, acknowledged, transaction, invocation)
 FIELDS(kv::Compact, revision, advances)
-FIELDS(kv::GrantLease, lease, time_to_live)
+FIELDS(kv::GrantLease, lease, time_to_live, owner)
 FIELDS(kv::RevokeLease, lease)
 FIELDS(kv::RenewLease, lease)
 FIELDS(kv::Credentials, proof, name, number)
 FIELDS(kv::Permission, key, end, type)
-FIELDS(kv::AuthChange, action, user, role, password_hash, no_password, permission)
+FIELDS(kv::AuthChange, action, user, role, password_hash, no_password, permission, limits)
 FIELDS(kv::LogIn, user, password_hash, token_digest, time_to_live)
 FIELDS(kv::Alarm, member, type)
 FIELDS(kv::SetAlarm, alarm, is_active)
@@ -170,7 +171,7 @@ FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
 FIELDS(Cost, log_bytes, work, returns_values, depends_on_data)
 FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client,
-       running_deadline, is_buffered, encoded, cost)
+       running_deadline, is_buffered, encoded, cost, continues_call)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;
@@ -210,6 +211,7 @@ TEST(FieldsTest, SeedsVaryEveryRequestField) {
   } listener;
   const std::set<std::string> exempt = {
       "Request.running_deadline",              // released, but the server no longer sets it
+      "kv::GrantLease.owner",                  // the state machine sets it
       "kv::Nested.transaction",                // is always one
       "raft::MemberUpdate.promote_replacing",  // no API sets it
       "raft::NewMember.rules_known",           // machines that join are of this release
@@ -224,6 +226,8 @@ TEST(FieldsTest, SeedsVaryEveryRequestField) {
       {"kv::Alarm.member", has_alarms},
       {"kv::Alarm.type", has_alarms},
       {"kv::SetAlarm.is_active", has_alarms},
+      {"kv::AuthChange.limits",
+       [](const Plan& plan) { return HasAction(plan, ClientAction::kAuthTenant); }},
       {"kv::Credentials.number", has_users},
       {"kv::LogIn.password_hash", has_users},
       {"kv::LogIn.time_to_live", has_users},

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
@@ -117,6 +118,23 @@ void AddSetLimits(CLI::App& user, CommandSet& commands) {
       "Change some of a user's limits, and keep the others. The value none removes a limit.");
 }
 
+void KeepFullestUsers(std::size_t count, v1::GetLimitsResponse* limits) {
+  const auto fullness = [](const v1::LimitedUser& user) {
+    double most = 0;
+    for (const v1::LimitedUser::Limit& limit : user.limits()) {
+      most = std::max(most, static_cast<double>(limit.used()) /
+                                std::max(1.0, static_cast<double>(limit.max())));
+    }
+    return most;
+  };
+  auto& users = *limits->mutable_users();
+  std::stable_sort(users.pointer_begin(), users.pointer_end(),
+                   [&](const auto* a, const auto* b) { return fullness(*a) > fullness(*b); });
+  if (std::cmp_greater(users.size(), count)) {
+    users.erase(users.begin() + static_cast<std::ptrdiff_t>(count), users.end());
+  }
+}
+
 std::string LimitsTable(const v1::GetLimitsResponse& limits) {
   std::vector<std::vector<std::string>> table = {{"USED", "MAXIMUM", "LIMIT", "USER"}};
   for (const v1::LimitedUser& user : limits.users()) {
@@ -133,7 +151,7 @@ std::string LimitsTable(const v1::GetLimitsResponse& limits) {
                        is_of_member ? absl::StrCat(name, " (node ", limits.node_id(), ")") : name,
                        Quoted(user.user())});
       if (is_bytes) {
-        table.push_back({format(user.history_bytes()), "-", "history", Quoted(user.user())});
+        table.push_back({format(user.history_bytes()), "shared", "history", Quoted(user.user())});
       }
     }
   }

@@ -143,6 +143,7 @@ class UsageCommand final : public Command {
       const auto limited = context.client->GetLimits("", survey.ViewEndpoint());
       if (limited.done()) {
         limits = limited.value();
+        KeepFullestUsers(limit_, &limits);
       } else if (const auto error = limited.error();
                  error && error->cause != net::ErrorCause::kUnimplemented) {
         Log("warning: the limits of users cannot be read: " + error->text);
