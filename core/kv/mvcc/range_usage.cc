@@ -67,8 +67,8 @@ Task<RangeUsage> RangeUsage::Of(std::vector<KeyInterval> intervals, const Histor
   int open = 0;
   for (const auto& [key, step] : bounds) {
     if (next.segments_.empty() || next.segments_.back().begin != key) {
-      next.segments_.push_back({.begin = std::string(key)});
-      next.bytes_ += sizeof(Segment) + key.size();
+      next.segments_.push_back({.begin = history.usage().ShareBound(key)});
+      next.bytes_ += 4 * sizeof(Segment) + key.size();
     }
     open += step;
     next.segments_.back().is_counted = open > 0;
@@ -93,8 +93,9 @@ Task<RangeUsage> RangeUsage::Of(std::vector<KeyInterval> intervals, const Histor
 KeyUsage RangeUsage::Sum(std::span<const KeyInterval> intervals) const {
   KeyUsage sum;
   for (const auto& [begin, end] : intervals) {
-    auto segment = std::ranges::lower_bound(segments_, begin, {}, &Segment::begin);
-    for (; segment != segments_.end() && (!end.has_value() || segment->begin < *end); ++segment) {
+    auto segment = std::ranges::lower_bound(segments_, begin, {}, &BeginOf);
+    for (; segment != segments_.end() && (!end.has_value() || BeginOf(*segment) < *end);
+         ++segment) {
       Increase(sum, segment->usage);
     }
   }
@@ -102,13 +103,19 @@ KeyUsage RangeUsage::Sum(std::span<const KeyInterval> intervals) const {
 }
 
 std::size_t RangeUsage::RankOf(std::string_view key) const {
-  return static_cast<std::size_t>(std::ranges::upper_bound(segments_, key, {}, &Segment::begin) -
+  return static_cast<std::size_t>(std::ranges::upper_bound(segments_, key, {}, &BeginOf) -
                                   segments_.begin());
 }
 
+Bytes RangeUsage::ShareBound(std::string_view key) const {
+  const std::size_t rank = RankOf(key);
+  return rank != 0 && segments_[rank - 1].begin == key ? segments_[rank - 1].begin
+                                                       : Bytes::Copy(key);
+}
+
 KeyInterval RangeUsage::IntervalOf(std::size_t segment) const {
-  KeyInterval keys{.begin = segments_[segment].begin, .end = {}};
-  if (segment + 1 < segments_.size()) keys.end = segments_[segment + 1].begin;
+  KeyInterval keys{.begin = segments_[segment].begin.view(), .end = {}};
+  if (segment + 1 < segments_.size()) keys.end = segments_[segment + 1].begin.view();
   return keys;
 }
 

@@ -8,10 +8,10 @@
 #include <cstdint>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 #include <vector>
 
+#include "core/bytes.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/versions.h"
 #include "core/kv/mvcc/work.h"
@@ -55,16 +55,19 @@ class RangeUsage {
     if (!segments_.empty()) Update(erased, /*is_added=*/false);
   }
 
-  std::size_t bytes() const { return bytes_; }  // its memory
+  std::size_t bytes() const { return bytes_; }  // its memory, and that for replacing it
 
  private:
   // It ends where the next one begins.
   struct Segment {
-    std::string begin;
+    Bytes begin;  // shared with the RangeUsage that replaces this one
     bool is_counted = false;
     KeyUsage usage = {};
   };
 
+  static std::string_view BeginOf(const Segment& segment) { return segment.begin.view(); }
+  // Returns a copy of `key`, or the bytes of the segment that begins there.
+  Bytes ShareBound(std::string_view key) const;
   // Returns the number of segments that begin at or before `key`.
   std::size_t RankOf(std::string_view key) const;
   KeyInterval IntervalOf(std::size_t segment) const;

@@ -6,7 +6,8 @@ from typing import NamedTuple
 from drivers import LANGUAGES
 from harness import ROOT
 
-PAGES = (ROOT / 'docs/reference/client-recovery.md', ROOT / 'docs/reference/client-switchover.md')
+PAGES = (ROOT / 'docs/reference/client-recovery.md', ROOT / 'docs/reference/client-switchover.md',
+         ROOT / 'docs/operate/tenants.md')
 OUTCOMES = ('ok', 'error', 'retries', 'silent', 'gap')  # from best to worst
 
 

@@ -104,7 +104,7 @@ CLIENT_PORT = {
     'lockstep.v1.Cluster/Replace': (ROOT, {'node_id': UNKNOWN_ID, 'leaving_id': UNKNOWN_ID + 1}),
     'lockstep.v1.Cluster/UpdateMember': (ROOT, {'node_id': UNKNOWN_ID, 'priority': 1}),
     'lockstep.v1.Cluster/TransferLeadership': (ROOT, {'node_id': UNKNOWN_ID}),
-    'lockstep.v1.Limits/SetLimits': (ROOT, {'user': b'nobody', 'limits': [{'name': 'keys'}]}),
+    'lockstep.v1.Limits/SetLimits': (ROOT, {'user': b64('nobody'), 'limits': [{'name': 'keys'}]}),
     'lockstep.v1.Limits/GetLimits': (ROOT, {}),
     'lockstep.v1.Inspect/GetUsage': (ROOT, {}),
     'lockstep.v1.Inspect/GetActivity': (ROOT, {}),
