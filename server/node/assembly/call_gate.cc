@@ -70,27 +70,31 @@ struct CallGate::Entrance {
   const google::protobuf::MethodDescriptor& schema;
   const rpc::Method inner;
   const etcd::RunOnPort run;
+  rpc::BuiltMemory::Pool& built;
 };
 
 class CallGate::ChargedStream final : public rpc::Exchange {
  public:
   ChargedStream(const MemoryLedger* ledger, const MemoryMeter* meter,
                 std::shared_ptr<const Entrance> entrance, rpc::Client* client,
-                std::unique_ptr<rpc::Exchange> inner)
+                std::uint64_t call_bytes, std::unique_ptr<rpc::Exchange> inner)
       : ledger_(*ledger),
         meter_(*meter),
         entrance_(std::move(entrance)),
         client_(*client),
-        memory_(*meter, entrance_->row.cost.call_bytes),
+        memory_(*meter, call_bytes),
+        built_(&entrance_->built),
         inner_(std::move(inner)) {}
 
   void OnMessage(std::string message) override {
     if (is_refused_) {
       return;
     }
+    const methods::Cost& cost = entrance_->row.cost;
     const std::uint64_t bytes =
-        rpc::RequestCost(entrance_->row.cost, *entrance_->schema.input_type(), message, 0).value();
-    if (bytes > kAlwaysDecodedBytes && !HasMemoryForStream(ledger_, meter_, bytes)) {
+        rpc::RequestCost(cost, *entrance_->schema.input_type(), message, 0).value();
+    if ((bytes > kAlwaysDecodedBytes && !HasMemoryForStream(ledger_, meter_, bytes)) ||
+        (cost.is_report() && !built_.TryResize(built_.bytes() + cost.built_bytes))) {
       is_refused_ = true;
       client_.Finish(entrance_->NoMemory());
       return;
@@ -99,22 +103,34 @@ class CallGate::ChargedStream final : public rpc::Exchange {
     const MemoryHold decoding(meter_, entrance_->schema.client_streaming() ? bytes : 0);
     memory_.Resize(memory_.bytes() + bytes - decoding.bytes());
     inner_->OnMessage(std::move(message));
+    ChargeUnread();
   }
   void OnHalfClosed() override {
     if (!is_refused_) {
       inner_->OnHalfClosed();
     }
   }
-  void OnWritable() override { inner_->OnWritable(); }
+  void OnWritable() override {
+    inner_->OnWritable();
+    ChargeUnread();
+  }
   bool accepts_messages() const override { return inner_->accepts_messages(); }
-  bool blocks_others() const override { return inner_->blocks_others(); }
+  bool blocks_others() const override { return built_.blocks_others() || inner_->blocks_others(); }
 
  private:
+  // The replica reserves the responses of other streams. A buffer grows by doubling.
+  void ChargeUnread() {
+    if (entrance_->row.cost.is_report()) {
+      built_.Resize(client_.AwaitDelivery() ? 2 * client_.waiting_bytes() : 0);
+    }
+  }
+
   const MemoryLedger& ledger_;
   const MemoryMeter& meter_;
   const std::shared_ptr<const Entrance> entrance_;
   rpc::Client& client_;
   MemoryHold memory_;
+  rpc::BuiltMemory built_;
   const std::unique_ptr<rpc::Exchange> inner_;
   bool is_refused_ = false;
 };
@@ -263,6 +279,10 @@ void CallGate::Serve(const std::shared_ptr<const Entrance>& entrance,
       *bytes > Budget::OneDecodedRequest(ledger_.Available(kAccount))) {
     return rpc::Refuse(std::move(call), StatusFor(row, rpc::NoMemoryToDecode(ledger_, *bytes)));
   }
+  call->built = rpc::BuiltMemory(&entrance->built);
+  if (row.cost.is_report() && !call->built.TryResize(row.cost.built_bytes)) {
+    return rpc::Refuse(std::move(call), NoMemoryForCall(ApiOf(row.path)));
+  }
   call->memory =
       MemoryHold(ledger_.meter(kAccount), row.cost.call_bytes + (takes_turn ? 0 : *bytes));
   if (takes_turn) {
@@ -275,8 +295,10 @@ void CallGate::Serve(const std::shared_ptr<const Entrance>& entrance,
 void CallGate::Guard(rpc::Methods* methods, const etcd::RunOnPort& run) {
   for (auto& [path, method] : *methods) {
     const methods::Row& row = methods::RowAt(path);
-    const auto entrance =
-        std::make_shared<const Entrance>(Entrance{row, methods::DescriptorOf(row), method, run});
+    rpc::BuiltMemory::Pool& built =
+        built_.try_emplace(path, &ledger_, row.cost.built_bytes).first->second;
+    const auto entrance = std::make_shared<const Entrance>(
+        Entrance{row, methods::DescriptorOf(row), method, run, built});
     if (method.open == nullptr) {
       method.operations_max = row.cost.has_operations ? operations_max_ : 0;
       method.serve = [this, entrance](std::unique_ptr<rpc::Call> call) {
@@ -287,14 +309,16 @@ void CallGate::Guard(rpc::Methods* methods, const etcd::RunOnPort& run) {
     const MemoryMeter* const meter =
         &streams_.try_emplace(path, &ledger_.meter(MemoryAccount::kConnections)).first->second;
     method.open = [this, entrance, meter](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-      if (!HasMemoryForStream(ledger_, *meter, entrance->row.cost.call_bytes)) {
+      // The stream keeps its token, and no other header.
+      const std::uint64_t bytes = entrance->row.cost.call_bytes + client->Metadata().token.size();
+      if (!HasMemoryForStream(ledger_, *meter, bytes)) {
         client->Finish(entrance->NoMemory());
         return nullptr;
       }
       std::unique_ptr<rpc::Exchange> inner = entrance->inner.open(client);
       return inner == nullptr ? nullptr
                               : std::make_unique<ChargedStream>(&ledger_, meter, entrance, client,
-                                                                std::move(inner));
+                                                                bytes, std::move(inner));
     };
   }
 }

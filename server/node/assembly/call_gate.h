@@ -3,6 +3,7 @@
 //
 // A unary call counts in kRequests until its response is encoded. A transaction that does not fit waits undecoded.
 // A stream may last for days, so it counts in kConnections, and is refused if it does not fit.
+// What either builds outside the replica counts in its method's pool (server/node/rpc/built_memory.h).
 
 #ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_CALL_GATE_H_
 #define LOCKSTEP_SERVER_NODE_ASSEMBLY_CALL_GATE_H_
@@ -40,7 +41,9 @@ class CallGate {
   MemoryLedger& ledger_;
   const std::uint64_t operations_max_;
   const std::shared_ptr<TransactionQueue> transactions_;
-  std::map<std::string, MemoryMeter> streams_;  // by method
+  // By method.
+  std::map<std::string, MemoryMeter> streams_;
+  std::map<std::string, rpc::BuiltMemory::Pool> built_;
 };
 
 }  // namespace lockstep::server

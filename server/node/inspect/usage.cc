@@ -91,6 +91,7 @@ void UsageSummary::Add(std::string_view key, const UsageCounts& counts) {
     }
   }
   last_key_ = key;
+  longest_name_ = std::max(longest_name_, key.size());
   open_.back().counts += counts;
   if (counts.keys > 0) {
     Offer(largest_, {counts.live_bytes, 0}, key, counts);
@@ -112,6 +113,13 @@ void UsageSummary::Finish(v1::UsageResponse* response) {
       *list->Add() = std::move(usage);
     }
   }
+}
+
+std::uint64_t UsageSummary::bytes() const {
+  constexpr std::uint64_t kRowBytes = 256;
+  return (prefixes_.size() + largest_.size() + most_rewritten_.size()) *
+             (kRowBytes + longest_name_) +
+         open_.capacity() * sizeof(OpenPrefix);
 }
 
 // Compacted versions are skipped even if they are not erased yet, so that all members report the same.

@@ -47,6 +47,8 @@ class UsageSummary {
   void Add(std::string_view key, const UsageCounts& counts);
   // Sets the total and the three lists. Call it once.
   void Finish(v1::UsageResponse* response);
+  // Estimates the memory of the lists, also once they are in the response.
+  std::uint64_t bytes() const;
 
  private:
   using Rank = std::pair<std::uint64_t, std::uint64_t>;
@@ -64,6 +66,7 @@ class UsageSummary {
   const bool by_keys_;
   std::bitset<256> separators_;
   std::string last_key_;
+  std::size_t longest_name_ = 0;
   std::vector<OpenPrefix> open_;  // the prefixes of last_key_, from the request's to the longest
   Ranking prefixes_;
   Ranking largest_;
@@ -80,6 +83,8 @@ class UsageScan {
   // outrun the scan. Returns the result after the last step. `revision` is the store's.
   std::optional<v1::UsageResponse> Step(const kv::History& history, Revision revision,
                                         std::uint64_t units);
+  // Estimates the memory that it keeps between steps, and that of its result.
+  std::uint64_t bytes() const { return summary_.bytes() + key_.capacity(); }
 
  private:
   // Returns false if it runs out of time before the key's oldest version.

@@ -30,6 +30,10 @@ struct UsageCall {
     }
     std::optional<v1::UsageResponse> response =
         scan.Step(machine.store().history(), machine.revision(), node.thresholds.usage_step_units);
+    if (!call->built.TryResize(scan.bytes())) {
+      RefuseForMemory(call);
+      return false;
+    }
     if (!response) {
       return true;
     }

@@ -27,6 +27,7 @@
 #include "core/types.h"
 #include "net/transport.h"
 #include "server/node/base/cancel_token.h"
+#include "server/node/rpc/built_memory.h"
 #include "server/node/rpc/method_row.h"
 
 namespace lockstep::server::rpc {
@@ -50,9 +51,6 @@ struct Prefix {
 // These append a prefix and the uncompressed `message` to `bytes`.
 void AppendMessage(const google::protobuf::MessageLite& message, std::string* bytes);
 void AppendMessage(std::string_view message, std::string* bytes);
-
-// A response of up to this size takes little more memory than its call.
-inline constexpr std::size_t kSmallResponseBytes = 4096;
 
 // The gRPC status of a finished call.
 struct Status {
@@ -199,6 +197,8 @@ class Call {
   // What CallGate has charged, until Complete().
   MemoryHold memory;
   std::shared_ptr<void> operations_memory;
+  // Lasts as long as the call. A handler whose working state grows must resize it.
+  BuiltMemory built;
 
   // The response. The message is sent only if the status is OK.
   Status status;
@@ -220,7 +220,7 @@ class Call {
   // Whether Complete() is so slow that other responses must not wait for it.
   virtual bool is_slow() const { return false; }
   // Whether other clients are waiting for the memory that this response holds.
-  virtual bool blocks_others() const { return false; }
+  virtual bool blocks_others() const { return built.blocks_others(); }
   // Whether the response counts against a budget that is exhausted.
   virtual bool is_over_budget() const { return false; }
   // Whether it is harmless if the client sends the request again after it has succeeded.

@@ -21,7 +21,7 @@ enum class Access : std::uint8_t {
   kRoot,
 };
 
-// The memory of a call, without its responses. CallGate charges it before the handler runs.
+// The memory of a call, without the responses that the replica reserves. CallGate charges it before the handler runs.
 struct Cost {
   enum class Elements : std::uint8_t {
     kOther,
@@ -35,10 +35,20 @@ struct Cost {
         request_copies(copies),
         has_operations(elements == Elements::kOperations) {}
 
+  // Returns the cost of a report: a method that has no effect, and builds about `bytes` outside the replica for each
+  // request. It is refused whenever that memory is lacking, even once its response is built (built_memory.h).
+  constexpr Cost Building(std::uint32_t bytes) const {
+    Cost report = *this;
+    report.built_bytes = bytes;
+    return report;
+  }
+  constexpr bool is_report() const { return built_bytes != 0; }
+
   std::uint32_t call_bytes;
   std::uint32_t element_bytes;  // for each element of a repeated field in the request, at any depth
   std::uint32_t request_copies;  // times the size of the encoded request
   bool has_operations;
+  std::uint32_t built_bytes = 0;
 };
 
 enum Flags : std::uint8_t {

@@ -17,9 +17,14 @@ inline constexpr Cost kTransaction(/*call=*/2048, /*element=*/512, /*copies=*/0,
                                    Cost::Elements::kOperations);
 // It waits for other members, and keeps its request for a retry.
 inline constexpr Cost kAdministrative(/*call=*/4096, /*element=*/256, /*copies=*/3);
+// A report of this size is never refused, so monitors get it under any load.
+inline constexpr Cost kSmallReport = kUnary.Building(4096);
+inline constexpr Cost kReport =
+    Cost(/*call=*/2048, /*element=*/128, /*copies=*/2).Building(128 << 10);
 
 // The cost of a stream includes the transport's state for it.
 inline constexpr Cost kStream(/*call=*/3584, /*element=*/128, /*copies=*/1);
+inline constexpr Cost kReportStream = kStream.Building(128 << 10);
 // An element is a request of the stream that awaits its response. The handler charges those.
 inline constexpr Cost kRequestStream(/*call=*/4096, /*element=*/1024, /*copies=*/1);
 // A coroutine with one request to the replica at a time.
@@ -154,7 +159,7 @@ inline constexpr Row kGetLimits("/lockstep.v1.Limits/GetLimits", Access::kAny, c
 
 // ---- Maintenance and membership
 
-inline constexpr Row kStatus("/etcdserverpb.Maintenance/Status", Access::kUser, cost::kUnary,
+inline constexpr Row kStatus("/etcdserverpb.Maintenance/Status", Access::kUser, cost::kSmallReport,
                              "Status", {"/maintenance/status"}, kSlow | kWithoutKeys);
 inline constexpr Row kAlarm("/etcdserverpb.Maintenance/Alarm", Access::kUser, cost::kUnary, "Alarm",
                             {"/maintenance/alarm"});
@@ -172,8 +177,9 @@ inline constexpr Row kMoveLeader("/etcdserverpb.Maintenance/MoveLeader", Access:
                                  cost::kUnary, "TransferLeadership",
                                  {"/maintenance/transfer-leadership"});
 
-inline constexpr Row kMemberList("/etcdserverpb.Cluster/MemberList", Access::kUser, cost::kUnary,
-                                 "Members", {"/cluster/member/list"}, kSlow | kWithoutKeys);
+inline constexpr Row kMemberList("/etcdserverpb.Cluster/MemberList", Access::kUser,
+                                 cost::kSmallReport, "Members", {"/cluster/member/list"},
+                                 kSlow | kWithoutKeys);
 inline constexpr Row kMemberAdd("/etcdserverpb.Cluster/MemberAdd", Access::kRoot,
                                 cost::kAdministrative, "JoinCluster", {"/cluster/member/add"},
                                 kSlow);
@@ -187,11 +193,12 @@ inline constexpr Row kMemberPromote("/etcdserverpb.Cluster/MemberPromote", Acces
                                     cost::kAdministrative, "Promote", {"/cluster/member/promote"},
                                     kSlow);
 
-inline constexpr Row kNativeStatus("/lockstep.v1.Cluster/Status", Access::kUser, cost::kUnary,
+inline constexpr Row kNativeStatus("/lockstep.v1.Cluster/Status", Access::kUser, cost::kSmallReport,
                                    "Status", kNoRoute,
                                    kSlow | kDiagnostic | kWithoutKeys | kOpenToStrangers);
-inline constexpr Row kNativeMembers("/lockstep.v1.Cluster/Members", Access::kUser, cost::kUnary,
-                                    "Members", kNoRoute, kSlow | kDiagnostic | kWithoutKeys);
+inline constexpr Row kNativeMembers("/lockstep.v1.Cluster/Members", Access::kUser,
+                                    cost::kSmallReport, "Members", kNoRoute,
+                                    kSlow | kDiagnostic | kWithoutKeys);
 inline constexpr Row kNativeLeaveCluster("/lockstep.v1.Cluster/LeaveCluster", Access::kRoot,
                                          cost::kAdministrative, "LeaveCluster", kNoRoute, kSlow);
 inline constexpr Row kNativePromote("/lockstep.v1.Cluster/Promote", Access::kRoot,
@@ -208,17 +215,17 @@ inline constexpr Row kNativeTransferLeadership("/lockstep.v1.Cluster/TransferLea
                                                Access::kRoot, cost::kAdministrative,
                                                "TransferLeadership", kNoRoute, kSlow);
 
-inline constexpr Row kGetUsage("/lockstep.v1.Inspect/GetUsage", Access::kRoot, cost::kUnary,
+inline constexpr Row kGetUsage("/lockstep.v1.Inspect/GetUsage", Access::kRoot, cost::kReport,
                                "Status", {"/inspect/usage"}, kSlow | kDiagnostic);
-inline constexpr Row kGetActivity("/lockstep.v1.Inspect/GetActivity", Access::kRoot, cost::kUnary,
+inline constexpr Row kGetActivity("/lockstep.v1.Inspect/GetActivity", Access::kRoot, cost::kReport,
                                   "Status", {"/inspect/activity"}, kSlow | kDiagnostic);
 inline constexpr Row kGetDiagnostics("/lockstep.v1.Inspect/GetDiagnostics", Access::kRoot,
-                                     cost::kUnary, "Status", kNoRoute, kSlow | kDiagnostic);
+                                     cost::kReport, "Status", kNoRoute, kSlow | kDiagnostic);
 
 // ---- A standby and its source
 
-inline constexpr Row kStandbyStatus("/lockstep.v1.Standby/Status", Access::kUser, cost::kUnary,
-                                    "Standby", kNoRoute, kSlow | kWithoutKeys);
+inline constexpr Row kStandbyStatus("/lockstep.v1.Standby/Status", Access::kUser,
+                                    cost::kSmallReport, "Standby", kNoRoute, kSlow | kWithoutKeys);
 inline constexpr Row kStandbyFollow("/lockstep.v1.Standby/Follow", Access::kRoot,
                                     cost::kAdministrative, "Standby", kNoRoute, kSlow);
 inline constexpr Row kStandbyReplay("/lockstep.v1.Standby/Replay", Access::kRoot,
@@ -248,12 +255,12 @@ inline constexpr Row kHealthWatch("/grpc.health.v1.Health/Watch", Access::kAny, 
                                   kNoLabel, kNoRoute, kDiagnostic | kWithoutKeys);
 
 inline constexpr Row kReflection("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-                                 Access::kAny, cost::kStream, kNoLabel, kNoRoute,
+                                 Access::kAny, cost::kReportStream, kNoLabel, kNoRoute,
                                  kDiagnostic | kWithoutKeys);
 
 inline constexpr Row kReflectionAlpha(
-    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Access::kAny, cost::kStream,
-    kNoLabel, kNoRoute, kDiagnostic | kWithoutKeys);
+    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Access::kAny,
+    cost::kReportStream, kNoLabel, kNoRoute, kDiagnostic | kWithoutKeys);
 
 // ---- Only on the peer port
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "net/status.h"
+#include "server/node/rpc/request_cost.h"
 
 namespace lockstep::server {
 namespace {
@@ -16,6 +17,13 @@ constexpr Duration kDefaultTimeout = Seconds(60);
 
 const Reason* RejectionOf(const ReplyResult& reply) {
   return std::get_if<Reason>(std::get_if<kv::CommandResult>(&reply));
+}
+
+// Estimates the memory of a copy.
+std::uint64_t MemoryOfStatus(const Status& status) {
+  constexpr std::uint64_t kMemberBytes = 256;
+  return sizeof(status) + sizeof(kv::Alarm) * status.alarms.size() +
+         kMemberBytes * status.membership.membership.members.size();
 }
 
 }  // namespace
@@ -34,6 +42,12 @@ rpc::Status ToStatus(const net::Error& error) {
 
 rpc::Status ToStatus(const absl::Status& error) {
   return {.code = error.code(), .text = std::string(error.message())};
+}
+
+rpc::Status NoMemoryForCall(Api api) {
+  return api == Api::kEtcd ? ToStatus(absl::ResourceExhaustedError(
+                                 absl::StrCat(net::kEtcdErrorPrefix, rpc::kNoMemoryForCall)))
+                           : ToStatus(net::NativeError(Reason::kOverloaded, rpc::kNoMemoryForCall));
 }
 
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
@@ -76,6 +90,14 @@ void Batcher::Flush() {
 void UnaryCall::Succeed(const google::protobuf::MessageLite& response,
                         std::unique_ptr<rpc::MessageTail> rest) {
   SetMessage(response, std::move(rest));
+  const std::uint64_t unreserved =
+      message.size() - std::min<std::uint64_t>(message.size(), hold.bytes());
+  if (!is_report) {
+    built.Resize(unreserved > rpc::kSmallResponseBytes ? unreserved : 0);
+  } else if (!built.TryResize(unreserved)) {
+    std::string().swap(message);
+    return End(NoMemoryForCall(api));
+  }
   End({});
 }
 
@@ -124,7 +146,7 @@ void UnaryCall::Complete() {
     is_read_ = std::holds_alternative<ReadResult>(*reply);
   }
   if (responder != nullptr) {
-    responder(*this);
+    std::exchange(responder, nullptr)(*this);  // frees what the response was built from
   }
   reply.reset();  // frees the values, which may be large
   rpc::Call::Complete();
@@ -133,6 +155,10 @@ void UnaryCall::Complete() {
 void ReturnCall(CallPtr& call, Responder responder) {
   call->responder = std::move(responder);
   rpc::Call::Return(std::move(call));
+}
+
+void RefuseForMemory(CallPtr& call) {
+  ReturnCall(call, [](UnaryCall& done) { done.End(NoMemoryForCall(done.api)); });
 }
 
 ReplyCallback ReturnWithReply(CallPtr& call, Responder responder) {
@@ -160,18 +186,20 @@ void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder re
 
 void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Status&)> respond) {
   Dispatcher& dispatcher = *call->node.dispatcher;
-  dispatcher.GetStatus(
-      [waiting = call.release(), respond = std::move(respond)](const Status* status) mutable {
-        CallPtr served(waiting);
-        if (status == nullptr) {
-          served->reply = Refusal{Reason::kStopping};
-          ReturnCall(served, &UnaryCall::FailIfError);
-        } else {
-          ReturnCall(served, [respond = std::move(respond), copy = *status](UnaryCall& done) {
-            respond(done, copy);
-          });
-        }
+  dispatcher.GetStatus([waiting = call.release(),
+                        respond = std::move(respond)](const Status* status) mutable {
+    CallPtr served(waiting);
+    if (status == nullptr) {
+      served->reply = Refusal{Reason::kStopping};
+      ReturnCall(served, &UnaryCall::FailIfError);
+    } else if (!served->built.TryResize(std::max(served->built.bytes(), MemoryOfStatus(*status)))) {
+      RefuseForMemory(served);
+    } else {
+      ReturnCall(served, [respond = std::move(respond), copy = *status](UnaryCall& done) {
+        respond(done, copy);
       });
+    }
+  });
 }
 
 rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext* node,
@@ -188,10 +216,10 @@ rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext
       method.make = [node, batcher, api = ApiOf(row.path), metric = Method(row.label)] {
         return std::make_unique<UnaryCall>(node, batcher, api, metric);
       };
-      method.serve = [handler = bound.handler,
-                      is_slow = row.Has(methods::kSlow)](std::unique_ptr<rpc::Call> made) {
+      method.serve = [handler = bound.handler, &row](std::unique_ptr<rpc::Call> made) {
         CallPtr call(static_cast<UnaryCall*>(made.release()));
-        call->is_slow_method = is_slow;
+        call->is_slow_method = row.Has(methods::kSlow);
+        call->is_report = row.cost.is_report();
         call->received_bytes = static_cast<std::uint32_t>(call->request.size());
         const absl::Status status = handler(call);
         CORE_ASSERT(status.ok() == (call == nullptr));

@@ -32,6 +32,8 @@ inline Api ApiOf(std::string_view path) {
 // These convert an error of the native API, or of etcd's, to the status that the client receives.
 rpc::Status ToStatus(const net::Error& error);
 rpc::Status ToStatus(const absl::Status& error);
+// Returns the refusal of a call for which there is no memory now.
+rpc::Status NoMemoryForCall(Api api);
 
 // These return the error in `reply`, or nullopt on success. The first returns it in etcd's form.
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply);
@@ -68,7 +70,7 @@ class UnaryCall final : public rpc::Call {
   UnaryCall(const ServiceContext* context, Batcher* port_batcher, Api method_api, Method label)
       : node(*context), batcher(port_batcher), api(method_api), metric(label) {}
 
-  // These end the call, and record its metrics.
+  // These end the call, and record its metrics. Succeed() refuses a report whose response finds no memory.
   void Succeed(const google::protobuf::MessageLite& response,
                std::unique_ptr<rpc::MessageTail> rest = nullptr);
   void End(rpc::Status result);
@@ -88,20 +90,22 @@ class UnaryCall final : public rpc::Call {
   void Complete() override;
   bool is_slow() const override { return is_slow_method || hold.bytes() >= kLargeResponseBytes; }
   bool blocks_others() const override {
-    return !is_slow_method && (is_read_ || hold.bytes() > rpc::kSmallResponseBytes) &&
-           hold.is_contended();
+    return built.blocks_others() ||
+           (!is_slow_method && (is_read_ || hold.bytes() > rpc::kSmallResponseBytes) &&
+            hold.is_contended());
   }
   bool is_over_budget() const override {
     return hold.bytes() > 0 && node.dispatcher->lacks_response_memory();
   }
   // The native API detects a repeated write by its session.
-  bool is_repeatable() const override { return api == Api::kNative || is_read_; }
+  bool is_repeatable() const override { return api == Api::kNative || is_read_ || is_report; }
 
   const ServiceContext& node;
   Batcher* const batcher;  // null on the peer port
   const Api api;
   Method metric;  // the `method` label of the request metrics
   bool is_slow_method = false;
+  bool is_report = false;  // see methods::Cost::Building()
   std::uint32_t received_bytes = 0;
   Responder responder;
   std::optional<ReplyResult> reply;
@@ -114,11 +118,14 @@ class UnaryCall final : public rpc::Call {
 
 // Returns the call to its port. Thread-safe.
 void ReturnCall(CallPtr& call, Responder responder);
+// Returns the call to its port with NoMemoryForCall(). Thread-safe.
+void RefuseForMemory(CallPtr& call);
 // Returns a callback that sets the call's `reply` and returns the call to its port. Call it exactly once.
 ReplyCallback ReturnWithReply(CallPtr& call, Responder responder);
 // Adds the call's credentials, flow control and cancellation to `request`, and submits it with the next batch.
 void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder responder);
-// Ends the call with `respond`, which gets the replica's status. Fails the call if the replica has stopped.
+// Ends the call with `respond`, which gets the replica's status. Fails the call if the replica has stopped, or
+// if there is no memory for a copy of its status.
 void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Status&)> respond);
 
 // Takes the call, or returns the error to fail it with. It must not block.

@@ -106,7 +106,7 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
       RespondError(*stream, std::move(call->status));
     } else {
       stream->out = std::move(call->message);
-      call->request = {};
+      std::string().swap(call->request);
       if (call->tail != nullptr) {
         stream->SendPart(std::move(call->tail));
       }
