@@ -462,8 +462,17 @@ class Gateway::UnaryResponse final : public HttpResponse {
     }
     const std::string message = std::exchange(call.message, {});
     const std::unique_ptr<rpc::MessageTail> tail = std::move(call.tail);
-    absl::StatusOr<std::string> json = WriteJson(
-        types, route.response, std::string_view(message).substr(rpc::Prefix::kBytes), tail.get());
+    // As the replica does for a read, this reserves twice the message for its JSON.
+    const auto reserve = [&call, usual = 2 * call.built.bytes()](std::size_t further) {
+      if (call.is_repeatable()) {
+        return call.built.TryResize(usual + further);
+      }
+      call.built.Resize(usual + further);
+      return true;
+    };
+    absl::StatusOr<std::string> json =
+        WriteJson(types, route.response, std::string_view(message).substr(rpc::Prefix::kBytes),
+                  tail.get(), reserve);
     return json.ok() ? Chunk{.text = *std::move(json)} : ErrorChunk(ToStatus(json.status()));
   }
 
