@@ -76,4 +76,10 @@ absl::Status Submit(CallPtr& call, RequestBody&& body, Responder responder) {
   return absl::OkStatus();
 }
 
+bool UnreadEventsBlockOthers(const ServiceContext& node, bool is_large) {
+  const MemoryLedger& memory = node.dispatcher->memory();
+  return is_large ? node.dispatcher->has_starved_watch() || memory.is_short()
+                  : memory.is_short() && memory.IsBorrowing(MemoryAccount::kEvents);
+}
+
 }  // namespace lockstep::server::etcd

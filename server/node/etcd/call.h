@@ -78,6 +78,9 @@ auto RespondWith() {
 // Helpers for streaming calls. Replies arrive on the replica's thread and are sent on the port's network thread.
 // A stream may close in between, so callbacks look it up by ID.
 
+// Whether other clients need the memory of a stream's unread events. `is_large`: see WatchResponse::is_large.
+bool UnreadEventsBlockOthers(const ServiceContext& node, bool is_large);
+
 // Queues a function for the port's thread. Functions run in order.
 using RunOnPort = std::function<void(std::function<void()>)>;
 

@@ -1,5 +1,6 @@
 #include "server/node/etcd/multi_step_call.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -91,16 +92,31 @@ void MultiStepCall::OnHalfClosed() {
   }
 }
 
-void MultiStepCall::OnWritable() {
-  unread_ = {};
+bool MultiStepCall::ReleaseIfDelivered() {
+  if (client_.AwaitDelivery()) {
+    return false;
+  }
+  unread_.clear();
+  holds_large_events_ = false;
   if (const std::uint64_t consumed = std::exchange(unacknowledged_bytes_, 0); consumed > 0) {
     node().dispatcher->WatchTaken(id_, consumed);
   }
-  Resume(awaits_writable_);
+  return true;
+}
+
+void MultiStepCall::OnWritable() {
+  if (ReleaseIfDelivered()) {
+    Resume(awaits_writable_);
+  }
+}
+
+bool MultiStepCall::blocks_others() const {
+  return std::ranges::any_of(unread_, &MemoryHold::is_contended) ||
+         (unacknowledged_bytes_ > 0 && UnreadEventsBlockOthers(node(), holds_large_events_));
 }
 
 Task<> MultiStepCall::AwaitWritable() {
-  while (!IsWritable()) {
+  while (!ReleaseIfDelivered()) {
     co_await Suspend(&awaits_writable_);
   }
   co_return {};
@@ -118,16 +134,21 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
         MultiStepCall* const call = calls->open_.Find(id.value);
         if (call != nullptr && !call->has_ended_) {
           call->reply_ = &reply;
+          if (hold.bytes() != 0) {
+            call->unread_.push_back(std::move(hold));
+          }
           call->Resume(call->awaits_reply_);
-          if (MultiStepCall* const open = calls->open_.Find(id.value);
-              open != nullptr && !open->IsWritable() && !open->awaits_reply_) {
-            open->unread_ = std::move(hold);
+          if (MultiStepCall* const open = calls->open_.Find(id.value)) {
+            open->OnWritable();
           }
         } else if (orphaned != nullptr) {
           orphaned(reply);
         }
       };
-  unread_ = {};  // the call must not wait for itself
+  ReleaseIfDelivered();  // the step must not wait for the memory of the last one
+  if (Read* const read = std::get_if<Read>(&body)) {
+    read->is_buffered = client_.converts_messages();
+  }
   if (trace_ == nullptr) {
     trace_ = std::make_shared<RequestTrace>(&node(), std::make_shared<std::string>(client_.peer()),
                                             node().Now(), std::exchange(untraced_bytes_, 0));
@@ -208,6 +229,7 @@ Task<> MultiStepCall::OutliveToken() {
 
 void MultiStepCall::Watch(CreateWatch create) {
   create.id = ++watch_;
+  create.is_buffered = client_.converts_messages();
   create.credentials = RefreshCredentials();
   node().dispatcher->Watch(id_, std::move(create), &calls_);
 }
@@ -220,7 +242,6 @@ Task<const WatchEvents*> MultiStepCall::NextEvents() {
 void MultiStepCall::StopWatching() { node().dispatcher->Watch(id_, CancelWatch{watch_}, &calls_); }
 
 void MultiStepCall::OnWatchResponse(const WatchResponse& response) {
-  unacknowledged_bytes_ += response.bytes;
   events_ = std::get_if<WatchEvents>(&response.said);
   const auto* const canceled = std::get_if<WatchCanceled>(&response.said);
   const auto* const refused = std::get_if<WatchRefused>(&response.said);
@@ -241,9 +262,10 @@ void MultiStepCall::OnWatchResponse(const WatchResponse& response) {
                            : Error(absl::StatusCode::kResourceExhausted, kCause));
     }
   }
-  if (IsWritable()) {
-    OnWritable();
-  }
+  // Only now, because the handler may have submitted a step before it has sent these events.
+  unacknowledged_bytes_ += response.bytes;
+  holds_large_events_ = holds_large_events_ || response.is_large;
+  OnWritable();
 }
 
 void MultiStepCall::Resume(std::coroutine_handle<>& handle) {

@@ -70,7 +70,7 @@ class MultiStepCall final : public rpc::Exchange {
   void OnMessage(std::string message) override;
   void OnHalfClosed() override;
   void OnWritable() override;
-  bool blocks_others() const override { return unread_.is_contended(); }
+  bool blocks_others() const override;
 
   rpc::Client& client() const { return client_; }
   MultiStepCalls& calls() const { return calls_; }
@@ -110,7 +110,7 @@ class MultiStepCall final : public rpc::Exchange {
   void CountAsOther() { is_named_by_first_step_ = false; }
   // Counts response bytes in the activity table. REQUIRES: Codes::kExact, and a step has completed.
   void CountSent(std::uint64_t bytes) { trace_->sent_bytes += bytes; }
-  // Waits until the send buffer has capacity.
+  // Waits until the port has sent all responses.
   Task<> AwaitWritable();
 
  private:
@@ -128,7 +128,8 @@ class MultiStepCall final : public rpc::Exchange {
   void End(const absl::Status& status);
   void Finish(const absl::Status& status);  // keeps the code
   void OnWatchResponse(const WatchResponse& response);
-  bool IsWritable() const { return client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes; }
+  // Releases the memory of the replies and events so far, and returns true, unless the port still holds responses.
+  bool ReleaseIfDelivered();
 
   MultiStepCalls& calls_;
   rpc::Client& client_;
@@ -141,6 +142,7 @@ class MultiStepCall final : public rpc::Exchange {
   bool is_resumable_ = false;
   WatchId watch_ = 0;                       // the latest watch, or 0
   std::uint64_t unacknowledged_bytes_ = 0;  // of watch responses, not yet reported as read
+  bool holds_large_events_ = false;         // among them
   CancelToken cancellation_;
   const std::shared_ptr<void> attachment_ = cancellation_.Attach();
 
@@ -158,7 +160,7 @@ class MultiStepCall final : public rpc::Exchange {
   std::coroutine_handle<> awaits_writable_;
   // These pass a result to the handler during Resume().
   ReplyResult* reply_ = nullptr;
-  MemoryHold unread_;  // of the last reply, while the port holds what was made of it
+  std::vector<MemoryHold> unread_;  // of the replies, while the port holds what was made of them
   const WatchEvents* events_ = nullptr;
 };
 

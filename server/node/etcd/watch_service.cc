@@ -226,10 +226,7 @@ class WatchService::Stream final : public rpc::Exchange {
                                         !memory.IsBorrowing(MemoryAccount::kRequests));
   }
   bool blocks_others() const override {
-    const Dispatcher& dispatcher = *service_.context_.dispatcher;
-    const MemoryLedger& memory = dispatcher.memory();
-    return holds_large_response_ ? dispatcher.has_starved_watch() || memory.is_short()
-                                 : memory.is_short() && memory.IsBorrowing(MemoryAccount::kEvents);
+    return UnreadEventsBlockOthers(service_.context_, holds_large_response_);
   }
 
   void OnResponse(const WatchResponse& response, EventCache* cache) {

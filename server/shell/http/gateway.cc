@@ -546,6 +546,9 @@ class Gateway::Stream final : public rpc::Client {
     }
     counted_->End(status);
     outbox_->PutEnd(std::move(status));
+    if (outbox_->bytes() != 0) {
+      return;  // the exchange holds the memory of these responses until the HTTP side ends
+    }
     // Deferred, because the caller is the exchange that this destroys.
     gateway_.run_(
         [gateway = &gateway_, stream_id = stream_id_] { gateway->streams_.erase(stream_id); });

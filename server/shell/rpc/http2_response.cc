@@ -240,7 +240,8 @@ std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t leng
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;
   stream.Refill();
-  if (stream.awaits_delivery && stream.waiting_bytes() == 0 &&
+  // Nothing is charged for the buffer of a stream that has no unread responses.
+  if (stream.exchange != nullptr && stream.waiting_bytes() == 0 &&
       stream.out.capacity() > kSmallResponseBytes) {
     std::string().swap(stream.out);
     stream.sent = 0;
