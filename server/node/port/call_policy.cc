@@ -13,6 +13,8 @@ constexpr std::size_t kServedMax = 2048;
 
 // A connection may open this many calls even beyond the port's limit.
 constexpr std::size_t kGuaranteedCalls = 100;
+// And this many, beside its streams, even while there is no memory for calls.
+constexpr std::size_t kGuaranteedCallsWithoutMemory = 8;
 
 // The charge of an open call covers a request of this size.
 constexpr std::size_t kTinyRequestBytes = 1 << 10;
@@ -80,7 +82,8 @@ CallPolicy::~CallPolicy() {
 }
 
 bool CallPolicy::TryOpen() {
-  if (usage_.streams >= limits_.streams_max && open_calls_ >= kGuaranteedCalls) {
+  if ((usage_.streams >= limits_.streams_max && open_calls_ >= kGuaranteedCalls) ||
+      (limits_.lacks_call_memory && open_calls_ - exchanges_ >= kGuaranteedCallsWithoutMemory)) {
     return false;
   }
   ++open_calls_;
@@ -88,7 +91,26 @@ bool CallPolicy::TryOpen() {
   return true;
 }
 
+bool CallPolicy::TryKeepHeaders(CallAccount& call, std::size_t bytes) {
+  // The first limit always admits the largest messages, even if the memory is short.
+  const std::size_t max = std::min(limits_.receiving_bytes_max, limits_.serving_bytes_max);
+  if (bytes > kTinyRequestBytes && usage_.receiving_bytes + bytes > max) {
+    return false;
+  }
+  if (bytes != 0) {
+    usage_.receiving_bytes += call.header_bytes = bytes;
+  }
+  return true;
+}
+
+void CallPolicy::ReleaseHeaders(CallAccount& call) {
+  if (call.header_bytes != 0) {
+    usage_.receiving_bytes -= std::exchange(call.header_bytes, 0);
+  }
+}
+
 void CallPolicy::Close(CallAccount& call) {
+  ReleaseHeaders(call);
   Release(call, call.receiving_bytes);
   SetUnsent(call, 0, /*is_finished=*/true);
   --open_calls_;

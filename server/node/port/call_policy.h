@@ -80,6 +80,7 @@ struct CallAccount {
   bool is_login = false;
   Status denial = {};  // the error of a failed credential check
 
+  std::size_t header_bytes = 0;   // see CallPolicy::TryKeepHeaders()
   std::size_t message_bytes = 0;  // as the latest message has announced
   std::size_t receiving_bytes = 0;
   std::size_t unsent_bytes = 0;
@@ -115,10 +116,14 @@ class CallPolicy {
 
   // Counts a new call. Returns false if it must be reset with REFUSED_STREAM instead.
   bool TryOpen();
+  // Charges the `bytes` by which a call's headers exceed ordinary ones, as a part of its request. One byte of input can
+  // stand for a header of 4 KiB. If it returns false, the headers must be freed, and the call must end with Refusal().
+  bool TryKeepHeaders(CallAccount& call, std::size_t bytes);
   // REQUIRES: DropRequest() was called, or the whole connection is closing.
   void Close(CallAccount& call);
   // Called when a streaming method has accepted the call. From then on, CallGate charges its memory.
   void BeginExchange(CallAccount& call) {
+    ReleaseHeaders(call);
     call.has_exchange = true;
     ++exchanges_;
   }
@@ -256,6 +261,7 @@ class CallPolicy {
   static constexpr std::size_t kAnonymousUnsentBytesMax = 64 << 10;
 
   static bool IsUpload(std::size_t bytes) { return Prefix::kBytes + bytes > kNarrowWindow; }
+  void ReleaseHeaders(CallAccount& call);
   void BeginUpload(CallAccount& call);
   void EndUpload(CallAccount& call);
   void GrantWindows();

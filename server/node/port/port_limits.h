@@ -66,6 +66,8 @@ struct PortLimits {
   std::size_t serving_bytes_max = SIZE_MAX;
   // Slow readers must then return their memory, as paused ones must.
   bool is_memory_overdrawn = false;
+  // Connections and their open calls are a cause of that, so a busy connection may open no further call.
+  bool lacks_call_memory = false;
 };
 
 // What all connections of a port hold, on all its loops. A check and the charge that follows are not one atomic step, so

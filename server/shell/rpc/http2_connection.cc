@@ -125,6 +125,12 @@ bool Http2Connection::is_established() const {
   return nghttp2_session_get_last_proc_stream_id(session_) > 0 && !is_anonymous();
 }
 
+std::size_t Http2Connection::lasting_bytes() const {
+  // CallPolicy charges a call's headers once they are complete.
+  return static_cast<std::size_t>(session_bytes_) + input_.capacity() + policy_.open_call_bytes() +
+         (current_ == nullptr ? 0 : 2 * current_->header_bytes);
+}
+
 void Http2Connection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr); }
 
 void Http2Connection::AdvanceTo(Instant now) {
@@ -194,10 +200,15 @@ bool Http2Connection::BeginStream(std::int32_t id) {
 
 bool Http2Connection::CountHeader(std::int32_t id, std::size_t bytes) {
   Stream* const stream = Find(id);
-  if (stream != nullptr) {
-    stream->header_bytes += bytes + kHeaderOverhead;
+  if (stream == nullptr || (stream->header_bytes += bytes + kHeaderOverhead) <= kHeaderBytesMax) {
+    return true;
   }
-  return stream == nullptr || stream->header_bytes <= kHeaderBytesMax;
+  // The stream lives until its reset is sent, which a full socket prevents.
+  if (stream == current_) {
+    stream->ignores_input = true;
+    stream->DropHeaders();
+  }
+  return false;
 }
 
 void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::string_view value) {
@@ -255,6 +266,16 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
 }
 
 void Http2Connection::EndHeaders(Stream& stream) {
+  if (!policy_.TryKeepHeaders(stream.account, stream.metadata_bytes())) {
+    stream.DropHeaders();
+    if (stream.is_grpc) {
+      RespondError(stream, policy_.Refusal(stream.account));
+    } else {
+      stream.ignores_input = true;
+      stream.refusal = 429;
+    }
+    return;
+  }
   // Browsers use HTTP/2 only with TLS, so a request without an Origin cannot be from a rebound page.
   if (!stream.is_grpc && !stream.origin.empty()) {
     source_.origin = stream.origin;
@@ -299,7 +320,7 @@ void Http2Connection::BeginCall(Stream& stream) {
     stream.deadline = stream.timeout ? now_ + *stream.timeout : Instant::Never();
     stream.counted_call.emplace(stream.method->counts);
     stream.exchange = stream.method->open(&stream);
-    stream.headers = {};
+    stream.DropHeaders();
     if (stream.exchange == nullptr) {
       RespondError(stream, std::move(stream.status));
     } else {

@@ -100,9 +100,7 @@ class Http2Connection final : private FlowControl {
   // Estimates the connection's memory, in time linear in the number of streams.
   std::size_t CountBytes() const;
   // The same without requests and responses, in constant time.
-  std::size_t lasting_bytes() const {
-    return static_cast<std::size_t>(session_bytes_) + input_.capacity() + policy_.open_call_bytes();
-  }
+  std::size_t lasting_bytes() const;
 
   // Queues the response of a completed call. Drops it if the client has cancelled the call.
   void Respond(std::unique_ptr<Call> call);

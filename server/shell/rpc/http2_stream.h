@@ -147,6 +147,13 @@ struct Http2Connection::Stream final : public Client {
   std::size_t metadata_bytes() const {
     return header_bytes - std::min<std::size_t>(header_bytes, 1024);
   }
+  // Frees all that was kept of the request's headers. Assigning an empty value would keep the capacity.
+  void DropHeaders() {
+    std::exchange(headers, {});
+    std::exchange(metadata, {});
+    std::exchange(origin, {});
+    api_request.reset();
+  }
   // A unary call whose response an exchange sends.
   bool is_continued() const { return exchange != nullptr && !is_exchange(); }
   // Call it after each change of `out` or `sent`. The tail of a unary call counts against answers-bytes-max instead, so

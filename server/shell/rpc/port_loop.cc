@@ -497,6 +497,7 @@ void PortLoop::Receive(Connection& connection, std::string_view bytes) {
   had_input_ = had_input_ || !bytes.empty();
   received_bytes_.fetch_add(bytes.size(), std::memory_order_relaxed);
   connection.closing = !connection.http2->Receive(bytes, now_) || connection.closing;
+  AccountCalls(connection);
   // On a slow link the sender's ping waits behind its data. Any frame shows it that this end is still reading.
   connection.read_since_sent += bytes.size();
   if (connection.read_since_sent >= kSilentReadBytes &&
@@ -574,6 +575,7 @@ void PortLoop::Write(Connection& connection) {
       ScheduleWrite(connection);
     }
   }
+  AccountCalls(connection);
   if (connection.closing && connection.unsent.empty()) {
     Linger(connection);
     return;

@@ -109,6 +109,8 @@ class PortLoop final : public CallReturn {
   bool IsAnonymous(const Connection& connection) const;
   // Updates the memory of anonymous connections, and closes connections beyond the budget, perhaps this one.
   void Account(Connection& connection);
+  // Updates the charge of any other connection if it has changed much. A burst of calls must not wait for Tick().
+  void AccountCalls(Connection& connection);
   // Serves anonymous connections round-robin, for about as long as this turn has spent on all other work.
   void ServeAnonymous();
   // Checks the timeouts of all connections.

@@ -103,6 +103,19 @@ void PortLoop::Account(Connection& connection) {
   }
 }
 
+void PortLoop::AccountCalls(Connection& connection) {
+  constexpr std::size_t kStepBytes = 64 << 10;
+  if (connection.is_accounted || connection.http2 == nullptr) {
+    return;
+  }
+  const std::size_t bytes = connection.CountBytes() + connection.http2->lasting_bytes();
+  const std::size_t charged = connection.memory.bytes();
+  if (std::max(bytes, charged) - std::min(bytes, charged) >= kStepBytes) {
+    connection.memory.Resize(bytes);
+    UpdateLimits();
+  }
+}
+
 void PortLoop::Tick() {
   Instant next = Instant::Never();
   std::vector<std::uint64_t> expired;
