@@ -160,6 +160,18 @@ std::uint64_t WorkOnData(const Request& request, const kv::Store& store) {
              : 0;
 }
 
+std::uint64_t WorkOnAuth(const kv::AuthChange& change, const kv::Auth& auth) {
+  using Kind = kv::AuthQuery::Kind;
+  // Copying, encoding and hashing this many bytes takes about as long as a visit of a key.
+  constexpr std::uint64_t kBytesOfUnit = 32;
+  const kv::AuthQuery rewritten = change.action == kv::AuthChange::Action::kDeleteRole
+                                      ? kv::AuthQuery{Kind::kUsers}
+                                  : change.user.empty() ? kv::AuthQuery{Kind::kRole, change.role}
+                                                        : kv::AuthQuery{Kind::kUser, change.user};
+  const kv::Auth::ResultSize size = auth.SizeOfResult(rewritten);
+  return kWorkOfChange * size.strings + size.bytes / kBytesOfUnit;
+}
+
 Cost CostOf(const kv::CommandView& command, std::uint64_t bytes, const kv::Store& store) {
   TransactionCounter counter(&store);
   if (const auto* const transact = std::get_if<kv::TransactView>(&command)) {

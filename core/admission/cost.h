@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "core/kv/auth/auth.h"
 #include "core/kv/command/command_view.h"
 #include "core/kv/mvcc/store.h"
 #include "core/request.h"
@@ -40,6 +41,8 @@ Cost CostOf(const RequestBody& body);
 // Returns the rest of the work: that for the keys in the request's ranges, or of its lease.
 // REQUIRES: request.cost->depends_on_data.
 std::uint64_t WorkOnData(const Request& request, const kv::Store& store);
+// Returns the further work of a change that rewrites a user or a role, however little it changes.
+std::uint64_t WorkOnAuth(const kv::AuthChange& change, const kv::Auth& auth);
 // Returns the whole cost of a forwarded command that takes `bytes` in the log.
 Cost CostOf(const kv::CommandView& command, std::uint64_t bytes, const kv::Store& store);
 
