@@ -3,7 +3,7 @@ e2e_workload = executable('workload', 'workload.cc', include_directories : root_
 
 # The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
 python_tests = {
-  'api' : ['backpressure', 'client threads', 'etcd metrics', 'etcd wire', 'fairness', 'grpc clients',
+  'api' : ['backpressure', 'built memory', 'client threads', 'etcd metrics', 'etcd wire', 'fairness', 'grpc clients',
     'http clients', 'json clients', 'kv limits', 'large data', 'large reads', 'monitors', 'reads', 'request costs',
     'slow clients', 'status page'],
   'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'safe backups',

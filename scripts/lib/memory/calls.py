@@ -40,3 +40,18 @@ async def lock_burst(trial: Trial) -> None:
 
 async def lock_again(trial: Trial) -> bool:
     return await trial.call(lock(b'again'))
+
+
+async def open_calls(trial: Trial) -> None:
+    """HPACK repeats a header for one byte. The calls never send their request."""
+    for token_bytes, count in ((4000, 60_000), (1, 100_000)):
+        connections = [await trial.connect() for _ in range(50)]
+        calls = []
+        for connection in connections:
+            connection.headers = http2.header('token', 't' * token_bytes, is_indexed=True)
+            for _ in range(trial.scaled(count) // len(connections)):
+                calls.append(connection.start('/etcdserverpb.KV/Range', b'', half_closes=False))
+                connection.headers = http2.LAST_HEADER
+        await trial.pause()
+        abandon(*calls)
+        await trial.finish(*calls)

@@ -10,7 +10,7 @@ from typing import Awaitable, Callable, NamedTuple
 from harness import Cluster
 from harness.auth import FAST_BCRYPT
 
-from . import calls, loads, metadata, replication
+from . import calls, loads, metadata, replication, reports
 from .data import DELETED, EVENTS, LEASED, LISTED, LONG, MANY, REFILLED, TINY, ZEROS, Keys
 from .trial import SMALL_KEY, Trial, start_members
 
@@ -106,6 +106,16 @@ CASES = {
                               (MANY,)),
     'lock-burst': Case('30,000 Lock calls on 100 connections, ten for each name', calls.lock_burst, calls.lock_again,
                        (MANY,)),
+    'open-calls': Case('60,000 calls with a token of 4 kB and no request; then 100,000 with a short token',
+                       calls.open_calls, loads.get_again, (MANY,)),
+    'usage-scans': Case('480 unread GetUsage calls, each for 1,000 keys of 1 kB',
+                        reports.usage_scans, reports.usage_again),
+    'unread-reports': Case('10,000 unread GetDiagnostics calls; as many reflection streams; 60,000 Status calls',
+                           reports.unread_reports, reports.diagnostics_again, (MANY,)),
+    'escaped-names': Case('30 MB of role names, listed as JSON, in which each character takes six bytes',
+                          reports.escaped_names, reports.roles_again),
+    'observers': Case('400 Observe streams that read a value of 1 MB; then 3,000 that leave one of 200 kB unread',
+                      reports.observers, loads.get_again),
     'long-watches': Case('25,000 watches of ranges with keys of 4 kB', loads.long_watches, loads.watch_again),
     'lease-list': Case('300,000 leases, which 20 paused clients list, and then 8 as JSON',
                        metadata.lease_list, metadata.lease_again),
@@ -115,6 +125,7 @@ CASES = {
                             metadata.lease_long_keys, metadata.lease_again),
     'shared-role': Case('1,000 users of a role with 1,000 prefixes, each with a get and a watch; then new roles',
                         metadata.shared_role, loads.put_again, flags=(FAST_BCRYPT,)),
+    'large-role': Case('200 concurrent small grants to a role of 12 MB', metadata.large_role, loads.put_again),
     'kept-values-restart': Case('kept-values, after which all members are killed and restarted',
                                 replication.kept_values_replayed, loads.kept_values_again, (ZEROS,), members=3),
     'refill-restart': Case('refill, while a follower restarts',

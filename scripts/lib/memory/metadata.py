@@ -7,7 +7,7 @@ from typing import Iterable
 from harness import auth, http2
 
 from .client import OK
-from .data import LEASED_LONG, LEASED_SHORT, Keys, Request, etcd
+from .data import LEASED_LONG, LEASED_SHORT, MB, NOISE, Keys, Request, etcd
 from .loads import abandon, wait_created
 from .trial import Trial
 
@@ -100,3 +100,15 @@ async def shared_role(trial: Trial) -> None:
     await asyncio.to_thread(trial.stop_gets, member)
     await asyncio.to_thread(member.call, 'auth/disable', **auth.with_token(root))
     await trial.start_gets(member)
+
+
+async def large_role(trial: Trial) -> None:
+    """Each grant rewrites the whole role."""
+    def grant(key: bytes) -> Request:
+        content = http2.field(1, b'large') + http2.field(2, http2.field(2, key))
+        return Request('/etcdserverpb.Auth/RoleGrantPermission', http2.message(content))
+
+    await send_pipelined(trial, [Request('/etcdserverpb.Auth/RoleAdd', http2.message(http2.field(1, b'large')))])
+    for number in range(min(trial.scaled(24), 24)):
+        await send_pipelined(trial, [grant(NOISE[number:number + MB // 2])])
+    await send_pipelined(trial, (grant(b'%d' % number) for number in range(200)))
