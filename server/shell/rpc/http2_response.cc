@@ -200,7 +200,10 @@ void Http2Connection::RespondError(Stream& stream, Status status) {
   std::string().swap(stream.message);
   std::string().swap(stream.buffered_input);
   if (stream.exchange != nullptr) {
-    stream.exchange.reset();
+    // The exchange holds the memory of its unread responses.
+    if (stream.waiting_bytes() <= kSmallResponseBytes) {
+      stream.exchange.reset();
+    }
     stream.Finish(std::move(status));
     return;
   }

@@ -110,6 +110,17 @@ def test_observers_are_charged_until_they_have_read(member, call):
     wait('the release of the memory', lambda: reserved(member, 'lists') == 0)
 
 
+def test_observers_are_charged_after_an_error(member, call):
+    call('Campaign', ELECTION, name=b'e', value=bytes(200_000))
+    client = PausedClient(member).start(1, OBSERVE)
+    client.socket.sendall(http2.frame(http2.DATA, 0, 1, http2.message(field(1, b'e'))))
+    assert client.await_outcomes() == {('data', '')}
+    client.socket.sendall(http2.frame(http2.DATA, 0, 1, http2.message(b'', is_compressed=True)))
+    client.synchronize()
+    assert call('Range', key=b'k').count == 0  # the replica has then noticed any release
+    assert reserved(member, 'lists') >= 200_000
+
+
 def test_observers_keep_no_buffer_once_they_have_read(member, call):
     call('Campaign', ELECTION, name=b'e', value=bytes(1_400_000))
     before, observers = member.memory('VmHWM'), []
