@@ -112,6 +112,8 @@ CASES = {
                         reports.usage_scans, reports.usage_again),
     'unread-reports': Case('10,000 unread GetDiagnostics calls; as many reflection streams; 60,000 Status calls',
                            reports.unread_reports, reports.diagnostics_again, (MANY,)),
+    'unread-pages': Case('400 connections that each request /metrics 20 times over HTTP/2, and read nothing',
+                         reports.unread_pages, loads.get_again, (MANY,)),
     'escaped-names': Case('30 MB of role names, listed as JSON, in which each character takes six bytes',
                           reports.escaped_names, reports.roles_again),
     'observers': Case('400 Observe streams that read a value of 1 MB; then 3,000 that leave one of 200 kB unread',

@@ -94,6 +94,12 @@ class Connection(asyncio.Protocol):
         self._send(call)
         return call
 
+    def request_page(self, path: str) -> None:
+        """Sends a plain GET, and ignores its response."""
+        block = http2.GET + http2.AUTHORITY_HEADER + http2.path_header(path)
+        self._write(http2.frame(http2.HEADERS, http2.END_HEADERS | http2.END_STREAM, self._next_stream, block))
+        self._next_stream += 2
+
     def grant(self, stream: int, size: int) -> None:
         self._write(http2.frame(http2.WINDOW_UPDATE, 0, stream, size.to_bytes(4, 'big')))
 

@@ -49,6 +49,15 @@ async def diagnostics_again(trial: Trial) -> bool:
     return await trial.call(DIAGNOSTICS)
 
 
+async def unread_pages(trial: Trial) -> None:
+    for _ in range(trial.scaled(400)):
+        connection = await trial.connect()
+        connection.close_windows()
+        for _ in range(20):
+            connection.request_page('/metrics')
+    await trial.pause()
+
+
 async def escaped_names(trial: Trial) -> None:
     names = (b'%d' % number + b'\x1f' * (MB // 4) for number in range(trial.scaled(120)))
     for name in names:

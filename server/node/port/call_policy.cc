@@ -19,6 +19,9 @@ constexpr std::size_t kGuaranteedCallsWithoutMemory = 8;
 // The charge of an open call covers a request of this size.
 constexpr std::size_t kTinyRequestBytes = 1 << 10;
 
+// Further pages of a connection are rendered when the client has read these.
+constexpr std::size_t kUnreadPageBytesMax = 512 << 10;
+
 // Limits the credential checks and pages of all anonymous connections, since these outlive a closed connection.
 constexpr long kAnonymousTicketsMax = 1024;
 constexpr std::size_t kAnonymousPagesMax = 8;  // that wait on one connection
@@ -113,6 +116,7 @@ void CallPolicy::Close(CallAccount& call) {
   ReleaseHeaders(call);
   Release(call, call.receiving_bytes);
   SetUnsent(call, 0, /*is_finished=*/true);
+  page_bytes_ -= call.page_bytes;
   --open_calls_;
   exchanges_ -= call.has_exchange ? 1 : 0;
   --usage_.streams;
@@ -219,6 +223,10 @@ void CallPolicy::EndServing(std::size_t request_bytes) {
     serving_upload_bytes_ -= request_bytes;
     usage_.serving_upload_bytes -= request_bytes;
   }
+}
+
+bool CallPolicy::AcceptsPage() const {
+  return AcceptsResponses() && page_bytes_ <= (limits_.lacks_call_memory ? 0 : kUnreadPageBytesMax);
 }
 
 bool CallPolicy::AreBuffersFull(bool has_blocked_streams) const {

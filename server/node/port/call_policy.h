@@ -85,6 +85,7 @@ struct CallAccount {
   std::size_t receiving_bytes = 0;
   std::size_t unsent_bytes = 0;
   std::size_t finished_bytes = 0;
+  std::size_t page_bytes = 0;
   bool has_exchange = false;
   bool is_large = false;    // it is an incomplete upload
   bool is_granted = false;  // the window covers its whole message
@@ -210,6 +211,11 @@ class CallPolicy {
   bool AcceptsStreamMessages(bool is_anonymous) const {
     return unsent_stream_bytes_ <= (is_anonymous ? kAnonymousUnsentBytesMax : kUnsentBytesMax);
   }
+  // A page of plain HTTP, such as the metrics, counts as part of its connection until its call is closed. A connection
+  // that has none may always get one, because it may be a monitor's.
+  bool AcceptsPage() const;
+  void KeepPage(CallAccount& call, std::size_t bytes) { page_bytes_ += call.page_bytes = bytes; }
+  std::size_t page_bytes() const { return page_bytes_; }
 
   // ---- Clients that have stopped sending or reading
 
@@ -281,6 +287,7 @@ class CallPolicy {
   std::size_t serving_upload_bytes_ = 0;
   std::size_t unsent_unary_bytes_ = 0;
   std::size_t unsent_stream_bytes_ = 0;
+  std::size_t page_bytes_ = 0;
 };
 
 }  // namespace lockstep::server::rpc

@@ -128,7 +128,7 @@ bool Http2Connection::is_established() const {
 std::size_t Http2Connection::lasting_bytes() const {
   // CallPolicy charges a call's headers once they are complete.
   return static_cast<std::size_t>(session_bytes_) + input_.capacity() + policy_.open_call_bytes() +
-         (current_ == nullptr ? 0 : 2 * current_->header_bytes);
+         policy_.page_bytes() + (current_ == nullptr ? 0 : 2 * current_->header_bytes);
 }
 
 void Http2Connection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr); }
@@ -529,7 +529,7 @@ bool Http2Connection::ServeWaiting() {
     served = true;
   }
   OpenWindow(0);
-  while (page_stream_ == 0 && policy_.AcceptsResponses() && !waiting_pages_.empty()) {
+  while (page_stream_ == 0 && policy_.AcceptsPage() && !waiting_pages_.empty()) {
     Stream* const stream = Find(waiting_pages_.front());
     waiting_pages_.pop_front();
     if (stream != nullptr) {

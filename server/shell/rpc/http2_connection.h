@@ -99,7 +99,7 @@ class Http2Connection final : private FlowControl {
   std::size_t upload_bytes() const { return policy_.upload_bytes(); }
   // Estimates the connection's memory, in time linear in the number of streams.
   std::size_t CountBytes() const;
-  // The same without requests and responses, in constant time.
+  // The same without requests and the responses of calls, in constant time.
   std::size_t lasting_bytes() const;
 
   // Queues the response of a completed call. Drops it if the client has cancelled the call.

@@ -95,6 +95,7 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
         RespondHttpError(*stream, 404);
       } else {
         stream->out = std::move(page_call.page->text);
+        policy_.KeepPage(stream->account, stream->out.capacity());
         stream->finished = true;
         stream->CountUnsent();
         RespondHttp(*stream, page_call.page->code, page_call.page->content_type,

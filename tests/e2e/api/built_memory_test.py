@@ -144,6 +144,16 @@ def test_calls_without_a_request_are_refused(member, header, calls_max, refusal)
     wait('the release of the memory', lambda: reserved(member, 'requests') + reserved(member, 'connections') < MIB)
 
 
+def test_unread_pages_are_charged(member, call):
+    idle, client = reserved(member, 'connections'), PausedClient(member)
+    request = http2.GET + http2.AUTHORITY_HEADER + http2.path_header('/metrics')
+    client.socket.sendall(http2.on_streams(
+        10, lambda stream: http2.frame(http2.HEADERS, http2.END_HEADERS | http2.END_STREAM, stream, request)))
+    wait('the charge for the pages', lambda: reserved(member, 'connections') > idle + MIB // 2)
+    client.socket.close()
+    wait('the release of the memory', lambda: reserved(member, 'connections') < idle + MIB // 2)
+
+
 def test_small_grants_to_a_large_role_wait_for_their_work(member):
     call = Client(member.start())
     call('RoleAdd', name='r')
