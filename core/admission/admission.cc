@@ -70,7 +70,7 @@ std::optional<Admitted> Admission::Admit(Request&& request, Instant now) {
   }
   Cost cost = admitted.cost ? *admitted.cost : CostOf(admitted.body);
   if (cost.depends_on_data) {
-    cost.work += WorkOnData(admitted, machine_.store());
+    cost.work += WorkOnData(admitted, machine_.store(), machine_.auth());
   }
   admitted.cost = cost;
   const RequestClass kind = ClassOf(admitted.body);
@@ -360,7 +360,8 @@ std::vector<ForwardedCommand> Admission::QueueForwarded(ForwardedCommand forward
   own = {own.commands + 1, own.bytes + QueuedBytesOf(forwarded)};
   ++size_;
   ++forwarded_;
-  const Cost cost = CostOf(command, forwarded.forward.command.size(), machine_.store());
+  const Cost cost =
+      CostOf(command, forwarded.forward.command.size(), machine_.store(), machine_.auth());
   Waiting waiting{Admitted(std::move(forwarded)), cost};
   if (has_had_turn) {
     first_ = first_.value_or(kind);

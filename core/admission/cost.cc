@@ -105,6 +105,19 @@ std::uint64_t WorkOnLease(LeaseId lease, const kv::Store& store) {
   return store.leases().Holds(lease) ? kWorkOfChange * store.leases().KeysOf(lease).size() : 0;
 }
 
+// A change rewrites the whole user or role, however little it changes.
+std::uint64_t WorkOnAuth(const kv::AuthChange& change, const kv::Auth& auth) {
+  using Kind = kv::AuthQuery::Kind;
+  // Copying, encoding and hashing this many bytes takes about as long as a visit of a key.
+  constexpr std::uint64_t kBytesOfUnit = 32;
+  const kv::AuthQuery rewritten = change.action == kv::AuthChange::Action::kDeleteRole
+                                      ? kv::AuthQuery{Kind::kUsers}
+                                  : change.user.empty() ? kv::AuthQuery{Kind::kRole, change.role}
+                                                        : kv::AuthQuery{Kind::kUser, change.user};
+  const kv::Auth::ResultSize size = auth.SizeOfResult(rewritten);
+  return kWorkOfChange * size.strings + size.bytes / kBytesOfUnit;
+}
+
 }  // namespace
 
 RequestClass ClassOf(const RequestBody& body) { return std::visit(ClassOfBody(), body); }
@@ -133,7 +146,8 @@ Cost CostOf(const RequestBody& body) {
   if (!EntersLog(ClassOf(body))) {
     return {.returns_values = std::holds_alternative<Read>(body)};
   }
-  Cost cost{.depends_on_data = std::holds_alternative<kv::RevokeLease>(body)};
+  Cost cost{.depends_on_data = std::holds_alternative<kv::RevokeLease>(body) ||
+                               std::holds_alternative<kv::AuthChange>(body)};
   if (const auto* const transact = std::get_if<kv::Transact>(&body)) {
     TransactionCounter counter(nullptr);
     counter.Add(transact->transaction);
@@ -147,7 +161,10 @@ Cost CostOf(const RequestBody& body) {
   return cost;
 }
 
-std::uint64_t WorkOnData(const Request& request, const kv::Store& store) {
+std::uint64_t WorkOnData(const Request& request, const kv::Store& store, const kv::Auth& auth) {
+  if (const auto* const change = std::get_if<kv::AuthChange>(&request.body)) {
+    return WorkOnAuth(*change, auth);
+  }
   if (const auto* const revoke = std::get_if<kv::RevokeLease>(&request.body)) {
     return WorkOnLease(revoke->lease, store);
   }
@@ -160,24 +177,15 @@ std::uint64_t WorkOnData(const Request& request, const kv::Store& store) {
              : 0;
 }
 
-std::uint64_t WorkOnAuth(const kv::AuthChange& change, const kv::Auth& auth) {
-  using Kind = kv::AuthQuery::Kind;
-  // Copying, encoding and hashing this many bytes takes about as long as a visit of a key.
-  constexpr std::uint64_t kBytesOfUnit = 32;
-  const kv::AuthQuery rewritten = change.action == kv::AuthChange::Action::kDeleteRole
-                                      ? kv::AuthQuery{Kind::kUsers}
-                                  : change.user.empty() ? kv::AuthQuery{Kind::kRole, change.role}
-                                                        : kv::AuthQuery{Kind::kUser, change.user};
-  const kv::Auth::ResultSize size = auth.SizeOfResult(rewritten);
-  return kWorkOfChange * size.strings + size.bytes / kBytesOfUnit;
-}
-
-Cost CostOf(const kv::CommandView& command, std::uint64_t bytes, const kv::Store& store) {
+Cost CostOf(const kv::CommandView& command, std::uint64_t bytes, const kv::Store& store,
+            const kv::Auth& auth) {
   TransactionCounter counter(&store);
   if (const auto* const transact = std::get_if<kv::TransactView>(&command)) {
     counter.Add(transact->transaction);
   } else if (const auto* const revoke = std::get_if<kv::RevokeLease>(&command)) {
     counter.work_on_data = WorkOnLease(revoke->lease, store);
+  } else if (const auto* const change = std::get_if<kv::AuthChange>(&command)) {
+    counter.work_on_data = WorkOnAuth(*change, auth);
   }
   return {.log_bytes = bytes,
           .work = std::max(counter.cost.work, kWorkOfChange) + counter.work_on_data};

@@ -38,13 +38,13 @@ std::uint64_t PayloadOf(const RequestBody& body);
 
 // Returns the part of the cost that does not depend on the data. Any thread may call it.
 Cost CostOf(const RequestBody& body);
-// Returns the rest of the work: that for the keys in the request's ranges, or of its lease.
+// Returns the rest of the work: that for the keys in the request's ranges or of its lease, or for the user or role that it
+// rewrites.
 // REQUIRES: request.cost->depends_on_data.
-std::uint64_t WorkOnData(const Request& request, const kv::Store& store);
-// Returns the further work of a change that rewrites a user or a role, however little it changes.
-std::uint64_t WorkOnAuth(const kv::AuthChange& change, const kv::Auth& auth);
+std::uint64_t WorkOnData(const Request& request, const kv::Store& store, const kv::Auth& auth);
 // Returns the whole cost of a forwarded command that takes `bytes` in the log.
-Cost CostOf(const kv::CommandView& command, std::uint64_t bytes, const kv::Store& store);
+Cost CostOf(const kv::CommandView& command, std::uint64_t bytes, const kv::Store& store,
+            const kv::Auth& auth);
 
 }  // namespace lockstep
 

@@ -113,12 +113,13 @@ std::optional<Refusal> UserLimiter::CheckWrite(const kv::CommandView& command,
 }
 
 bool UserLimiter::TakesTooMuchWork(const kv::CommandView& command, const kv::UserRow& user) const {
-  const std::uint64_t work = CostOf(command, /*bytes=*/0, machine_.store()).work;
+  const std::uint64_t work = CostOf(command, /*bytes=*/0, machine_.store(), machine_.auth()).work;
   if (work <= kWorkOfAnyWrite) {
     return false;
   }
   // Operations on single keys are bounded by the size of a request.
-  const std::uint64_t of_ranges = work - CostOf(command, /*bytes=*/0, kv::Store()).work;
+  const std::uint64_t of_ranges =
+      work - CostOf(command, /*bytes=*/0, kv::Store(), machine_.auth()).work;
   return of_ranges > kWorkOfAnyWrite + kWorkPerOwnKey * kv::IndexedKeysOf(user, machine_.auth(),
                                                                           machine_.store());
 }

@@ -5,7 +5,6 @@
 #include <optional>
 #include <variant>
 
-#include "core/admission/cost.h"
 #include "core/admission/ledger.h"
 #include "core/assert.h"
 #include "core/base/buggify.h"
@@ -50,10 +49,6 @@ Request PendingCalls::Add(ClientRequest&& request, const Replica& replica, Insta
   if (request.trace != nullptr && !request.credentials.name.empty()) {
     request.trace->user =
         replica.machine().auth().Resolve(request.credentials).name.substr(0, kLabelBytesMax);
-  }
-  if (const auto* const change = std::get_if<kv::AuthChange>(&request.body)) {
-    request.cost = CostOf(request.body);
-    request.cost->work += WorkOnAuth(*change, replica.machine().auth());
   }
   last_id_ = last_id_.Next();
   calls_.emplace_hint(
