@@ -211,7 +211,7 @@ void ConnectionPolicy::UpdateLimits(PortLimits* limits) {
       std::max(allowed_bytes - std::min(allowed_bytes, usage_.receiving_bytes.load()),
                std::min(limits_.upload_budget_bytes, limits_.served.bytes));
   limits->is_memory_overdrawn = excess > 0 && memory_.IsOverdrawn();
-  limits->lacks_call_memory = limits->is_memory_overdrawn && MayHaveToShed(memory_);
+  limits->lacks_call_memory = MayHaveToShed(memory_) && (limits->is_memory_overdrawn || MustShed());
 }
 
 std::size_t ConnectionPolicy::ReadableBytes(Id id, std::size_t upload_bytes) {
