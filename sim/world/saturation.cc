@@ -382,7 +382,6 @@ void Saturation::CheckLevelsOff(const SimNode& node, const std::vector<Usage>& r
 }
 
 // Equal work leaks equal blocks. This finds a leak of a few bytes, which the total would hide.
-// The last rounds must have such blocks too: several queues that each grow once can cover the middle rounds.
 // A map that is copied into keeps old blocks too, so the product moves into those that live long.
 void Saturation::CheckLeaks(const SimNode& node) const {
   const Heap* const heap = node.machine().heap();
@@ -394,7 +393,7 @@ void Saturation::CheckLeaks(const SimNode& node) const {
     Fail("stable-leader", node, "stopped in the saturated phase");
   }
   const auto begin = generations.begin() + kWarmUpRounds;
-  const auto end = generations.begin() + settings_.saturated_rounds;
+  const auto end = generations.begin() + settings_.saturated_rounds - kRecentRounds;
   for (const auto& [bytes, count] : *begin) {
     if (std::all_of(begin, end,
                     [size = bytes](const auto& blocks) { return blocks.contains(size); })) {

@@ -83,14 +83,12 @@ def test_burst_of_lock_calls_is_refused_and_leaves_memory_for_other_methods(memb
     refused = [each for each in waiters if each.done()]
     assert 0 < len(refused) < count - 100
     assert {each.code() for each in refused} == {EXHAUSTED}
-    texts = {each.details() for each in refused}  # the memory for a call's request or watch may run out first
-    assert all('too many requests' in text for text in texts), texts
-    assert any(text.endswith('or raise memory-bytes-max') for text in texts), texts
+    assert all('retry with fewer calls in flight, or raise memory-bytes-max' in each.details() for each in refused)
 
     other = Client(member, wait=False)  # a new connection must be accepted at once
     lease = other('LeaseGrant', TTL=60).ID
     assert next(other.method('LeaseKeepAlive', kind='stream_stream')(iter([{'ID': lease}]), TIMEOUT_S)).TTL == 60
-    wait('a new watch', lambda: not other.watch(created=True, key=b'k').canceled)
+    assert not other.watch(created=True, key=b'k').canceled
     other('Unlock', LOCK, key=holder)
     wait('the next holder', lambda: any(each.done() and each.code() == grpc.StatusCode.OK for each in waiters))
     for each in waiters:
