@@ -82,6 +82,8 @@ void ValueCache::Trim(std::uint64_t bytes_max) {
       AddStored(std::move(first));
     }
     unstored_.pop_front();
+    // A deque keeps the table of blocks of its largest size.
+    if (unstored_.empty()) std::deque<CachedValue>().swap(unstored_);
   }
   // The slots of erased values leave only at the front. Once they are most, the values before them move to the back.
   for (std::size_t moves = 0; bytes_ > bytes_max ||
