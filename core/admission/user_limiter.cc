@@ -91,7 +91,7 @@ std::optional<Refusal> UserLimiter::AdmitLimited(Request& request, Instant now) 
 
 std::optional<Refusal> UserLimiter::CheckWrite(const kv::CommandView& command,
                                                const kv::Credentials& credentials) {
-  ForgetAppliedProposals();
+  RemoveAppliedProposals();
   const kv::UserRow* const user = machine_.auth().FindLimited(credentials);
   const auto* const transact = std::get_if<kv::TransactView>(&command);
   if (user == nullptr || transact == nullptr) {
@@ -186,7 +186,7 @@ void UserLimiter::Proposed(const kv::CommandView& command, const kv::Credentials
 }
 
 // Those of an earlier term may have been overwritten.
-void UserLimiter::ForgetAppliedProposals() {
+void UserLimiter::RemoveAppliedProposals() {
   const bool is_new_term = std::exchange(term_, node_.current_term()) != node_.current_term();
   for (;
        !proposals_.empty() && (is_new_term || proposals_.front().index <= machine_.applied_index());

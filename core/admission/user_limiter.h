@@ -71,7 +71,7 @@ class UserLimiter {
   void AddPuts(const kv::TransactionView& transaction, PutBytes& bytes) const;
   bool TakesTooMuchWork(const kv::CommandView& command, const kv::UserRow& user) const;
   bool TakesTooMuchHistory(const kv::TransactionView& transaction, const kv::UserRow& user) const;
-  void ForgetAppliedProposals();
+  void RemoveAppliedProposals();
 
   const raft::Node& node_;
   const kv::Machine& machine_;

@@ -1,4 +1,4 @@
-// What a user with limits takes of the replicated state: the keys that its roles let it write, whoever has written them,
+// What a user with limits takes of the replicated state: the keys that its roles let it write, regardless of who wrote them,
 // and the leases that it has granted. The counts derive from the rows, and are not stored.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_USER_USAGE_H_
