@@ -182,7 +182,7 @@ void PortSockets::ServeHttp(Id id) {
   const std::shared_ptr<ClientSocket> client = socket.client;
   socket.protocol = client->protocol;
   if (client->protocol == ClientSocket::Protocol::kMonitor) {
-    http_policy_.SetExtraBytes(id, kMetricsPageBytes);
+    Close(http_policy_.SetExtraBytes(id, kMetricsPageBytes));
   } else if (!http_policy_.BeginApiRequest(id)) {
     Close(id);
   } else if (client->body_bytes == 0) {

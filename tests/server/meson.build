@@ -7,7 +7,7 @@ if with_grpc
     'peers' : ['shell/peer_transport_test.cc'],
     'rpc' : ['shell/rpc/anonymous_test.cc', 'shell/rpc/http2_connection_test.cc', 'shell/rpc/http2_floods_test.cc',
       'shell/rpc/port_loops_test.cc', 'shell/rpc/port_test.cc', 'shell/rpc/wire_test.cc',
-      'node/port/connection_policy_test.cc'],
+      'node/port/connection_policy_test.cc', 'node/port/http_policy_test.cc'],
   }
   peer_stubs_lib = static_library('peer_stubs', peer_grpc_pb, peer_pb[1], include_directories : root_inc,
     dependencies : [grpcpp_dep, unoptimized_dep], kwargs : generated_code)

@@ -49,9 +49,14 @@ void HttpPolicy::Close(Id id) {
   connections_.erase(id);
 }
 
-void HttpPolicy::SetExtraBytes(Id id, std::size_t bytes) {
+std::vector<HttpPolicy::Id> HttpPolicy::SetExtraBytes(Id id, std::size_t bytes) {
+  Resize(id, bytes);
+  return Evict();
+}
+
+void HttpPolicy::Resize(Id id, std::size_t extra_bytes) {
   if (const auto found = connections_.find(id); found != connections_.end()) {
-    found->second.memory.Resize(kConnectionBytes + bytes);
+    found->second.memory.Resize(kConnectionBytes + extra_bytes);
   }
 }
 

@@ -37,8 +37,10 @@ class HttpPolicy {
   // there is no room for a client's.
   bool BeginApiRequest(Id id);
   void Close(Id id);
-  // Sets what the connection holds beyond kConnectionBytes, such as a page.
-  void SetExtraBytes(Id id, std::size_t bytes);
+  // Sets what the connection holds beyond kConnectionBytes, such as a page, and makes room for it at once. Otherwise
+  // a batch of pages would take the memory of the port's new connections. The result may include `id`.
+  [[nodiscard]] std::vector<Id> SetExtraBytes(Id id, std::size_t bytes);
+  void ReleaseExtraBytes(Id id) { Resize(id, 0); }
   // A connection is evictable unless it has a call in flight. It then becomes the most recently used one.
   void SetEvictable(Id id, bool is_evictable);
   bool IsEvictable(Id id) const;
@@ -70,6 +72,7 @@ class HttpPolicy {
   std::list<Id>& EvictableLike(const Connection& connection) {
     return connection.is_monitor ? monitors_ : evictable_clients_;
   }
+  void Resize(Id id, std::size_t extra_bytes);
   bool IsOverBudget() const;
 
   const std::size_t connections_bytes_max_;

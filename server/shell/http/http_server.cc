@@ -262,7 +262,10 @@ struct HttpServer::Callbacks {
       Suspend(request);
       return MHD_YES;
     }
-    self.policy_.SetExtraBytes(request.connection->id(), page->text.size());
+    self.Evict(self.policy_.SetExtraBytes(request.connection->id(), page->text.size()));
+    if (request.connection->is_evicted) {
+      return MHD_NO;
+    }
     if (page->code != MHD_HTTP_NOT_FOUND && method != MHD_HTTP_METHOD_GET &&
         method != MHD_HTTP_METHOD_HEAD) {
       return QueuePage(
@@ -678,9 +681,9 @@ void HttpServer::Continue(Request& request) {
   if (websocket.has_call() == policy_.IsEvictable(connection.id())) {
     policy_.SetEvictable(connection.id(), !websocket.has_call());
   }
-  policy_.SetExtraBytes(connection.id(), websocket.input_bytes());
   SetSending(request, websocket.events() == EPOLLOUT);
   Await(request, websocket.events());
+  Evict(policy_.SetExtraBytes(connection.id(), websocket.input_bytes()));  // may end this WebSocket
 }
 
 void HttpServer::Suspend(Request& request) {
@@ -705,7 +708,7 @@ void HttpServer::End(Request* request) {
   }
   SetSending(*request, false);
   connection.request = nullptr;
-  policy_.SetExtraBytes(connection.id(), 0);
+  policy_.ReleaseExtraBytes(connection.id());
   policy_.SetEvictable(connection.id(), true);
   ReleaseBody(*request);
   requests_.erase(request->id);
