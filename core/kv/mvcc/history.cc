@@ -160,7 +160,7 @@ const Version* History::Put(const HashedKey& at, const RowId& id, std::string_vi
   }
   Version* const before = key->newest;
   if (before->is_delete()) {
-    tree_.SetLive(at.key, true);
+    tree_.SetLive(key, true);
     return Append(key, row, source, is_compressed);
   }
   row.create_revision = before->create_revision();
@@ -170,16 +170,17 @@ const Version* History::Put(const HashedKey& at, const RowId& id, std::string_vi
   return put;
 }
 
-void History::Delete(const HashedKey& at, const RowId& id) {
-  Key* const key = const_cast<Key*>(FindKey(at));
-  CORE_ASSERT(key != nullptr && !key->newest->is_delete());
+void History::Delete(const Key& live, const RowId& id) {
+  Key* const key = const_cast<Key*>(&live);
+  CORE_ASSERT(!key->newest->is_delete());
   if (!keeps_history_) {
     Erase(key->newest);
     EraseKey(key);
     return;
   }
-  tree_.SetLive(at.key, false);
-  Append(key, {.id = id, .key = at.key, .create_revision = {}, .lease = {}, .value = {}}, nullptr);
+  tree_.SetLive(key, false);
+  Append(key, {.id = id, .key = key->key(), .create_revision = {}, .lease = {}, .value = {}},
+         nullptr);
 }
 
 const Version* History::Replicate(const KeyRowView& row) {
@@ -188,7 +189,7 @@ const Version* History::Replicate(const KeyRowView& row) {
   CORE_ASSERT(ValidateKeyRow(row, key == nullptr ? nullptr : key->newest) == nullptr);
   const bool is_live = row.version != 0;
   if (key != nullptr) {
-    if (key->newest->is_delete() == is_live) tree_.SetLive(row.key, is_live);
+    if (key->newest->is_delete() == is_live) tree_.SetLive(key, is_live);
     return Append(key, row, nullptr);
   }
   key = MakeKey(row.key);

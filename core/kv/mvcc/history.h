@@ -70,8 +70,8 @@ class History {
   // `is_compressed`, it is an encoded CompressedValue.
   const Version* Put(const HashedKey& at, const RowId& id, std::string_view value,
                      const Bytes* source, LeaseId lease, bool is_compressed = false);
-  // REQUIRES: the key exists.
-  void Delete(const HashedKey& at, const RowId& id);
+  // May free `live`. REQUIRES: its newest version is not a deletion.
+  void Delete(const Key& live, const RowId& id);
 
   // Adds a put or a delete as another store has it. REQUIRES: keeps_history(); it continues the key's versions, if any.
   const Version* Replicate(const KeyRowView& row);

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -85,6 +86,7 @@ class KeyTree {
   // REQUIRES: the key is not in the tree.
   void Insert(Entry* entry, bool is_live) {
     const std::string_view key = entry->key();
+    finger_.leaf = nullptr;
     const Counts added{1, std::size_t{is_live}};
     if (root_ == nullptr) root_ = NewLeaf(nullptr);
     if (root_->size == kWidth) {
@@ -116,6 +118,7 @@ class KeyTree {
 
   // `key` may point into the entry. REQUIRES: the key is in the tree.
   void Erase(std::string_view key) {
+    finger_.leaf = nullptr;
     Path path;
     const auto [leaf, at] = Locate(key, path);
     const Counts erased{1, std::size_t{leaf->IsLive(at)}};
@@ -137,10 +140,12 @@ class KeyTree {
     }
   }
 
-  // REQUIRES: the key is in the tree.
-  void SetLive(std::string_view key, bool is_live) {
-    Path path;
-    const auto [leaf, at] = Locate(key, path);
+  // Needs no search for the entry that follows the previous call's in its leaf. REQUIRES: the entry is in the tree.
+  void SetLive(const Entry* entry, bool is_live) {
+    auto& [path, leaf, at] = finger_;
+    if (leaf == nullptr || ++at == leaf->size || leaf->entries[at] != entry) {
+      std::tie(leaf, at) = Locate(entry->key(), path);
+    }
     if (leaf->IsLive(at) == is_live) return;
     leaf->live ^= std::uint64_t{1} << at;
     const auto count = [is_live](Counts& counts) { is_live ? ++counts.live : --counts.live; };
@@ -205,6 +210,12 @@ class KeyTree {
   };
   // The lowest level comes first.
   using Path = std::array<Step, kLevelsMax>;
+  // The position of an entry. It is invalid if `leaf` is null.
+  struct Finger {
+    Path path = {};
+    Leaf* leaf = nullptr;
+    std::size_t at = 0;
+  };
 
   // Returns the index of the only child that can contain the key.
   static std::size_t ChildAt(const KeyPosition& position) {
@@ -356,6 +367,7 @@ class KeyTree {
 
   void Swap(KeyTree& other) {
     std::swap(root_, other.root_);
+    std::swap(finger_, other.finger_);
     std::swap(height_, other.height_);
     std::swap(total_, other.total_);
     std::swap(leaves_, other.leaves_);
@@ -367,6 +379,7 @@ class KeyTree {
   Counts total_;
   std::size_t leaves_ = 0;
   std::size_t inners_ = 0;
+  Finger finger_;  // of the latest SetLive(), until the tree changes its shape
 };
 
 }  // namespace lockstep::kv

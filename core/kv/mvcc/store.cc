@@ -63,8 +63,6 @@ bool Compare(const Version* version, const ConditionView& condition, bool has_si
 
 // What a put or a delete costs beyond finding its key.
 constexpr std::uint64_t kChangeUnits = 3;
-// How far a range delete looks ahead. Neighboring keys have distant buckets, so each would miss the CPU cache.
-constexpr std::size_t kPrefetchedDeletes = 8;
 
 // Returns whether the operation counts. A read is executed only for a client that awaits its result.
 bool CountOperation(OperationView::Kind kind, bool is_awaited, OperationCounts& counts) {
@@ -431,13 +429,12 @@ Task<> Store::Execute(const OperationView& operation, const TransactionView& tra
       break;
     }
     case OperationView::Kind::kDelete: {
-      const History::HashedKey at{operation.key, operation.hash};
-      const Version* const found = history_.Find(at);
+      const Version* const found = history_.Find(History::HashedKey{operation.key, operation.hash});
       DeleteResult* const removal = result == nullptr ? nullptr : &result->emplace<DeleteResult>();
       if (found == nullptr) break;
       if (removal != nullptr) work.Fill(*found, &removal->previous.emplace());
       work.Spend(kChangeUnits);
-      Delete(*found, at, execution.changes);
+      Delete(*found, execution.changes);
       break;
     }
     case OperationView::Kind::kRange:
@@ -488,11 +485,11 @@ void Store::Put(const OperationView& put, const Bytes* source, Execution& execut
   if (lease != LeaseId()) leases_.Attach(lease, now->key->key());
 }
 
-void Store::Delete(const Version& version, const History::HashedKey& at, Changes& changes) {
+void Store::Delete(const Version& version, Changes& changes) {
   if (const LeaseId lease = version.lease(); lease != LeaseId()) {
     leases_.Detach(lease, version.key->key());
   }
-  history_.Delete(at, changes.Next());
+  history_.Delete(*version.key, changes.Next());
 }
 
 Task<> Store::DeleteRange(const OperationView& removal, Execution& execution,
@@ -508,18 +505,12 @@ Task<> Store::DeleteRange(const OperationView& removal, Execution& execution,
       result != nullptr && !removal.without_previous && work.MayAddToResult(0, found.size());
   if (result != nullptr) result->deleted = found.size();
   if (wants_previous) result->previous.reserve(found.size());
-  std::string name;  // a delete may free the key itself
-  for (std::size_t i = 0; i < found.size(); ++i) {
+  for (const Key* const key : found) {
     co_await work.Pause();
-    if (i + kPrefetchedDeletes < found.size()) {
-      history_.PrefetchBucket(History::HashOf(found[i + kPrefetchedDeletes]->key()));
-    }
-    const Key* const key = found[i];
     work.CountItem();
     work.Spend(kChangeUnits);
     if (wants_previous) work.Fill(*key->newest, &result->previous.emplace_back());
-    name = key->key();
-    Delete(*key->newest, {name}, execution.changes);
+    Delete(*key->newest, execution.changes);
   }
   co_return {};
 }
@@ -602,8 +593,7 @@ Task<> Store::End(LeaseId lease, Work& work) {
     co_await work.Pause();
     work.CountItem();
     work.Spend(kChangeUnits);
-    const std::string key(*leases_.KeysOf(lease).begin());
-    Delete(*history_.Find(key), {key}, changes);
+    Delete(*history_.Find(*leases_.KeysOf(lease).begin()), changes);
     ++counts_.deletes;
   }
   if (changes.count > 0) revision_ = changes.revision;

@@ -195,7 +195,7 @@ class Store {
   void Put(const OperationView& put, const Bytes* source, Execution& execution, PutResult* result);
   Task<> PutKeptValue(const OperationView& put, Execution& execution, PutResult* result);
   Task<> DeleteRange(const OperationView& removal, Execution& execution, DeleteRangeResult* result);
-  void Delete(const Version& version, const History::HashedKey& at, Changes& changes);
+  void Delete(const Version& version, Changes& changes);
   Task<> End(LeaseId lease, Work& work);
 
   Rules rules_;

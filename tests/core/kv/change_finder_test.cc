@@ -25,7 +25,7 @@ class SearchedHistory {
     next_ = history.FirstIdOf(revision);
   }
   void Put(const std::string& key) { history.Put({key}, NextId(), "", nullptr, {}); }
-  void Delete(const std::string& key) { history.Delete({key}, NextId()); }
+  void Delete(const std::string& key) { history.Delete(*history.Find(key)->key, NextId()); }
   // Makes `count` revisions, which put the keys with this prefix in turn.
   void PutEach(const std::string& prefix, std::uint64_t keys, std::uint64_t count) {
     for (std::uint64_t i = 0; i < count; ++i) {

@@ -63,8 +63,7 @@ class ModeledTree {
     const auto found = expected_.find(key);
     const bool is_live = random_.Chance(1, 2);
     if (found != expected_.end() && random_.Chance(1, 3)) {
-      tree_.SetLive(key, is_live);
-      found->second.second = is_live;
+      SetLiveFrom(found, is_live);
     } else if (found == expected_.end() && random_.Chance(inserts_in_ten, 10)) {
       entries_.push_back({key});
       tree_.Insert(&entries_.back(), is_live);
@@ -132,6 +131,17 @@ class ModeledTree {
   const Tree& tree() const { return tree_; }
 
  private:
+  // Changes a few neighbors in order. Half of the time it continues the previous run, across inserts and erases.
+  void SetLiveFrom(auto next, bool is_live) {
+    if (random_.Chance(1, 2)) next = expected_.upper_bound(last_set_);
+    for (std::uint64_t left = 1 + random_.Below(4); left > 0 && next != expected_.end();
+         --left, ++next) {
+      tree_.SetLive(next->second.first, is_live);
+      next->second.second = is_live;
+      last_set_ = next->first;
+    }
+  }
+
   static bool IsLive(const std::pair<const std::string, std::pair<TreeEntry*, bool>>& entry) {
     return entry.second.second;
   }
@@ -141,6 +151,7 @@ class ModeledTree {
   std::deque<TreeEntry> entries_;  // includes erased entries
   std::map<std::string, std::pair<TreeEntry*, bool>> expected_;
   Tree tree_;
+  std::string last_set_;
 };
 
 void CheckTreeAgainstMap(KeyGenerator generate, int changes) {

@@ -104,7 +104,7 @@ TEST_F(UsageScanTest, SurvivesACompactionThatErasesItsPosition) {
   Put("a", 100);
   Put("b");
   const v1::UsageResponse usage = Scan([this] {
-    history_.Delete({"a"}, NextId());
+    history_.Delete(*history_.Find("a")->key, NextId());
     Put("b");
     history_.Compact(revision_);
     history_.Sweep(1000);
