@@ -47,7 +47,7 @@ struct PortLoop::Connection {
   std::string unsent;
   bool verifying = false;      // it is in verifying_
   bool awaits_upload = false;  // the policy has paused it
-  bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
+  bool is_scheduled = false;   // it is in scheduled_, backlogged_ or anonymous_turns_
   bool is_accounted = false;   // the policy counts it as anonymous
   std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
   MemoryHold memory;

@@ -178,6 +178,7 @@ void PortLoop::Loop() {
     options_.after_turn();
     WriteScheduled();
     ServeAnonymous();
+    WriteBacklogged();
     options_.after_turn();  // writing may have unblocked waiting calls
     UpdateLimits();
     StartUploadTurns();
@@ -259,17 +260,19 @@ void PortLoop::WriteScheduled() {
     }
   }
   for (const std::uint64_t id : std::exchange(scheduled_, {})) {
-    Connection* const connection = Find(id);
-    if (connection == nullptr) {
-      continue;
+    if (Connection* const connection = Find(id)) {
+      WriteOrDefer(*connection);
     }
-    if (IsAnonymous(*connection) || connection->is_accounted) {
-      anonymous_turns_.push_back(id);
-      Account(*connection);
-    } else {
-      connection->is_scheduled = false;
-      Write(*connection);
-    }
+  }
+}
+
+void PortLoop::WriteOrDefer(Connection& connection) {
+  if (IsAnonymous(connection) || connection.is_accounted) {
+    anonymous_turns_.push_back(connection.id);
+    Account(connection);
+  } else {
+    connection.is_scheduled = false;
+    Write(connection);
   }
 }
 
@@ -291,8 +294,9 @@ bool PortLoop::MaySleep(Instant now) {
   const net::MutexLock lock(mutex_);
   busy_.Add(now - now_, now);
   asleep_ = unread_.empty() && scheduled_.empty() && anonymous_turns_.empty() &&
-            dependencies_.pending_output.empty() && returned_.empty() && completed_.empty() &&
-            accepted_.empty() && tasks_.empty() && (!stopping_ || stop_by_ != Instant::Never());
+            backlogged_.empty() && dependencies_.pending_output.empty() && returned_.empty() &&
+            completed_.empty() && accepted_.empty() && tasks_.empty() &&
+            (!stopping_ || stop_by_ != Instant::Never());
   return asleep_;
 }
 
@@ -378,7 +382,7 @@ void PortLoop::OnReady(std::uint64_t id, std::uint32_t events) {
     return;
   }
   if ((events & EPOLLOUT) != 0) {
-    ScheduleWrite(connection);
+    ScheduleBacklog(connection);
   }
   if ((events & ~EPOLLOUT) != 0 || connection.socket.is_tls()) {
     Read(connection);
@@ -533,11 +537,19 @@ void PortLoop::ScheduleWrite(Connection& connection) {
   }
 }
 
+void PortLoop::ScheduleBacklog(Connection& connection) {
+  if (!std::exchange(connection.is_scheduled, true)) {
+    backlogged_.push_back(connection.id);
+  }
+}
+
 void PortLoop::Write(Connection& connection) {
   if (connection.verifying || connection.timer.is_lingering()) {
     return;
   }
-  const int writes = IsAnonymous(connection) ? 1 : kWritesPerTurn;
+  const bool is_anonymous = IsAnonymous(connection);
+  const int writes = is_anonymous ? 1 : kWritesPerTurn;
+  std::size_t written = 0;
   for (int i = 0; i < writes; ++i) {
     if (connection.unsent.empty() && connection.http2 != nullptr) {
       scratch_.clear();
@@ -571,8 +583,10 @@ void PortLoop::Write(Connection& connection) {
     if (taken == Socket::kWouldBlock) {
       break;
     }
-    if (i + 1 == writes) {
-      ScheduleWrite(connection);
+    written += sent;
+    if (i + 1 == writes || written >= kWriteBytes) {
+      is_anonymous ? ScheduleWrite(connection) : ScheduleBacklog(connection);
+      break;
     }
   }
   AccountCalls(connection);
@@ -644,15 +658,30 @@ bool PortLoop::IsAnonymous(const Connection& connection) const {
          (!connection.socket.is_established() || dependencies_.anonymous.requires_credentials());
 }
 
-void PortLoop::ServeAnonymous() {
-  if (anonymous_turns_.empty()) {
+void PortLoop::TakeTurns(std::deque<std::uint64_t>& queue, Duration slice_min,
+                         absl::FunctionRef<void(std::uint64_t)> serve) const {
+  if (queue.empty()) {
     return;
   }
   const Instant begin = Now();
-  const Instant end = begin + std::max(begin - now_, kAnonymousSliceMin);
+  const Instant end = begin + std::max(begin - now_, slice_min);
   do {
-    const std::uint64_t id = anonymous_turns_.front();
-    anonymous_turns_.pop_front();
+    const std::uint64_t id = queue.front();
+    queue.pop_front();
+    serve(id);
+  } while (!queue.empty() && Now() < end);
+}
+
+void PortLoop::WriteBacklogged() {
+  TakeTurns(backlogged_, Duration(), [this](std::uint64_t id) {
+    if (Connection* const connection = Find(id)) {
+      WriteOrDefer(*connection);
+    }
+  });
+}
+
+void PortLoop::ServeAnonymous() {
+  TakeTurns(anonymous_turns_, kAnonymousSliceMin, [this](std::uint64_t id) {
     // Each step may close the connection.
     const auto step = [this, id](const auto& action) {
       if (Connection* const connection = Find(id)) {
@@ -672,7 +701,7 @@ void PortLoop::ServeAnonymous() {
       }
     });
     step([this](Connection& connection) { Account(connection); });
-  } while (!anonymous_turns_.empty() && Now() < end);
+  });
 }
 
 void PortLoop::StartDraining() {

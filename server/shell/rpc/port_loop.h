@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
 #include "net/shell/mutex.h"
 #include "server/node/port/connection_timeouts.h"
 #include "server/node/rpc/call.h"
@@ -70,6 +71,12 @@ class PortLoop final : public CallReturn {
   // Handles the connections, tasks and calls that other threads have queued.
   void ProcessInbox();
   void WriteScheduled();
+  // Writes to a connection whose turn has come, unless it must take turns with the anonymous ones.
+  void WriteOrDefer(Connection& connection);
+  // Serves `queue` round-robin: once, and then for as long as this turn has spent on other work, or for `slice_min`.
+  void TakeTurns(std::deque<std::uint64_t>& queue, Duration slice_min,
+                 absl::FunctionRef<void(std::uint64_t)> serve) const;
+  void WriteBacklogged();
   // Returns the timeout for epoll_wait().
   int PrepareToWait();
   // Returns false if more work is queued. Otherwise the next producer wakes this thread.
@@ -96,6 +103,8 @@ class PortLoop final : public CallReturn {
   void Receive(Connection& connection, std::string_view bytes);
   void PumpRelay(Connection& connection);
   void ScheduleWrite(Connection& connection);
+  // For a connection with more output than one write takes. Those take turns, so that they delay small requests little.
+  void ScheduleBacklog(Connection& connection);
   void Write(Connection& connection);
   void SetEvents(int descriptor, std::uint64_t id, std::uint32_t* watched, std::uint32_t events);
   // Half-closes, and waits for the client to close. Closing a socket with unread input sends a reset, which discards
@@ -111,7 +120,6 @@ class PortLoop final : public CallReturn {
   void Account(Connection& connection);
   // Updates the charge of any other connection if it has changed much. A burst of calls must not wait for Tick().
   void AccountCalls(Connection& connection);
-  // Serves anonymous connections round-robin, for about as long as this turn has spent on all other work.
   void ServeAnonymous();
   // Checks the timeouts of all connections.
   void Tick();
@@ -150,6 +158,7 @@ class PortLoop final : public CallReturn {
   absl::flat_hash_map<std::uint64_t, std::unique_ptr<Connection>> connections_;
   std::vector<std::uint64_t> scheduled_;  // connections to write to in this turn
   std::vector<std::uint64_t> unread_;     // have buffered input that epoll does not report
+  std::deque<std::uint64_t> backlogged_;
   std::deque<std::uint64_t> anonymous_turns_;
   bool has_waiting_uploads_ = false;  // on any loop
   SanVerifier san_verifier_;
