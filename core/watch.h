@@ -30,6 +30,7 @@ struct CreateWatch {
   kv::Credentials credentials = {};
   bool is_buffered = false;     // each response is converted whole, in three times its memory
   bool outlasts_fence = false;  // a standby needs the last revisions of its fenced source
+  bool is_for_waiter = false;   // a call such as Lock has created it, and not a client
 };
 struct CancelWatch {
   WatchId id = 0;

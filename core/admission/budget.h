@@ -99,6 +99,8 @@ struct Budget {
   // for their responses.
   static constexpr std::uint64_t OneDecodedRequest(std::uint64_t bytes) { return bytes / 4 * 3; }
   static constexpr std::uint64_t DecodedTransactions(std::uint64_t bytes) { return bytes / 4; }
+  // The share of all watches for calls that wait, such as Lock. The rest is left to clients' own watches.
+  static constexpr std::uint64_t WatchesOfWaiters(std::uint64_t count) { return count - count / 8; }
   // Shares of the events' account.
   static constexpr std::uint64_t UnreadEvents(std::uint64_t bytes) { return bytes / 2; }
 

@@ -201,7 +201,9 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
     return Send(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(),
                                      Reason::kWatchesLimit});
   }
-  const std::uint64_t watches_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
+  const std::uint64_t all_max = limits_.watches_max / (ledger_.Excess() > 0 ? 4 : 1);
+  const std::uint64_t watches_max =
+      request.is_for_waiter ? Budget::WatchesOfWaiters(all_max) : all_max;
   const std::string_view user = authorizer.sender().name;
   if (stream.watches.size() >= kWatchesOfStreamMax ||
       (bytes_ + MemoryOfWatch(keys, user) - 1) / kWatchBytes >= watches_max) {

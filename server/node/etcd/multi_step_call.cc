@@ -229,6 +229,7 @@ Task<> MultiStepCall::OutliveToken() {
 
 void MultiStepCall::Watch(CreateWatch create) {
   create.id = ++watch_;
+  create.is_for_waiter = true;
   create.is_buffered = client_.converts_messages();
   create.credentials = RefreshCredentials();
   node().dispatcher->Watch(id_, std::move(create), &calls_);
@@ -256,8 +257,8 @@ void MultiStepCall::OnWatchResponse(const WatchResponse& response) {
       CORE_ASSERT(refused->reason ==
                   WatchRefused::Reason::kTooMany);  // by the requirements of Watch()
       constexpr char kCause[] =
-          "too many requests: the member has no memory for another watch; retry with fewer waiting "
-          "calls and watches, or raise memory-bytes-max";
+          "too many requests: the member has no memory for another watch; retry with fewer calls "
+          "in flight, or raise memory-bytes-max";
       Finish(is_resumable_ ? rpc::Resumable(kCause)
                            : Error(absl::StatusCode::kResourceExhausted, kCause));
     }

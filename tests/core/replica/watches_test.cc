@@ -194,6 +194,22 @@ TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
   EXPECT_TRUE(is_created(3));
 }
 
+TEST(WatchesTest, WaitersLeaveRoomForTheWatchesOfClients) {
+  WatchedMachine w;
+  Watches watches(Seconds(600), {.watches_max = 16}, {}, &w.loads, &w.ledger);
+  std::uint64_t stream = 0;
+  const auto count_created = [&](const CreateWatch& create) {
+    int created = 0;
+    for (int i = 0; i < 20; ++i) {
+      watches.Request({++stream}, create, w.machine, w.now);
+      created += std::holds_alternative<WatchCreated>(watches.TakeResponses().at(0).said) ? 1 : 0;
+    }
+    return created;
+  };
+  EXPECT_EQ(count_created({.keys = {"a"}, .is_for_waiter = true}), 14);
+  EXPECT_EQ(count_created({.keys = {"a"}}), 2);
+}
+
 // A walk back would be quadratic. To expose one, the test links the third change of "a" to the history of "b".
 TEST(WatchesTest, DoesNotWalkBackOverManyChangesOfOneKeyInOneRevision) {
   WatchedMachine w;
