@@ -119,7 +119,7 @@ TEST(PlanTest, WithinTheFaultModelAMajorityKeepsItsFiles) {
 
 TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations) {
   int equal = 0;
-  for (std::uint64_t seed = 1; seed <= 50; ++seed) {
+  for (std::uint64_t seed = 1; seed <= 200; ++seed) {
     const Plan plan = DrawBenchmarkPlan(seed, 200);
     EXPECT_EQ(Validate(plan), "");
     Settings expected = DrawPlan(seed, Budget::kBeyond).settings;  // never a focused plan
@@ -178,7 +178,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     const double seconds = static_cast<double>(plan.operations.back().at.ns) / 1e9;
     EXPECT_NEAR(static_cast<double>(plan.operations.size()) / seconds, 200, 20);
   }
-  EXPECT_GT(equal, 30) << "all but those whose faults last, which have a network of their own";
+  EXPECT_GT(equal, 140) << "all but those whose faults last, which have a network of their own";
 }
 
 TEST(PlanTest, SettingsThatAreNotNamedHaveTheirDefaults) {
