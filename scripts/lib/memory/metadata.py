@@ -9,9 +9,10 @@ from harness import auth, http2
 from .client import OK
 from .data import LEASED_LONG, LEASED_SHORT, MB, NOISE, Keys, Request, etcd
 from .loads import abandon, wait_created
-from .trial import Trial
+from .trial import Trial, metric
 
 LEASE_TTL_S = 3600
+WITH_LEASES = b'\x08\x01'  # a DescribeSourceRequest
 
 
 async def send_pipelined(trial: Trial, requests: Iterable[Request]) -> None:
@@ -40,6 +41,23 @@ async def lease_list(trial: Trial) -> None:
     served = sum(response.status == 200 for response in responses)
     trial.expect(served > 0, 'none was served as JSON')
     trial.notes.append(f'{served} of {len(responses)} served as JSON')
+    snapshot = Request('/etcdserverpb.Maintenance/Snapshot', http2.message(b''))
+    describe = Request('/lockstep.v1.Standby/Describe', http2.message(WITH_LEASES))
+    await asyncio.gather(pause_and_read(trial, snapshot, 2), pause_and_read(trial, describe, 8))
+
+
+async def unread_keep_alives(trial: Trial) -> None:
+    assert await trial.call(etcd('LeaseGrant', ID=1 << 62, TTL=LEASE_TTL_S))
+    keep_alive = etcd('LeaseKeepAlive', ID=1 << 62)
+    requests = 5000 * keep_alive.body
+    connections = [await trial.connect() for _ in range(trial.scaled(500))]
+    for connection in connections:
+        connection.close_windows()
+    calls = [connection.start(keep_alive.path, requests, half_closes=False) for connection in 4 * connections]
+    await trial.pause()
+    trial.expect(metric(trial.target, 'lockstep_memory_shortfall_bytes') == 0, 'the responses were not charged')
+    abandon(*calls)
+    await trial.finish(*calls)
 
 
 async def list_keys_of_lease(trial: Trial, keys: Keys, count: int) -> None:

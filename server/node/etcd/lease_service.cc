@@ -102,7 +102,10 @@ absl::Status ServeLeases(CallPtr& call, const pb::LeaseLeasesRequest&) {
 class LeaseService::KeepAlive final : public rpc::Exchange {
  public:
   KeepAlive(LeaseService* service, rpc::Client* client)
-      : service_(*service), client_(*client), id_(service->streams_.Add(this)) {}
+      : service_(*service),
+        client_(*client),
+        id_(service->streams_.Add(this)),
+        unread_(&service->unread_responses_) {}
   ~KeepAlive() override { service_.streams_.Remove(id_); }
 
   void OnMessage(std::string message) override {
@@ -120,6 +123,9 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   }
 
   bool accepts_messages() const override { return waiting_.empty(); }
+  bool blocks_others() const override { return unread_.blocks_others(); }
+
+  void OnWritable() override { SendReadyResponses(); }
 
   void OnHalfClosed() override {
     is_half_closed_ = true;
@@ -129,6 +135,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
  private:
   // Only a transport without flow control can reach this limit.
   static constexpr std::size_t kWaitingMax = 100'000;
+  // The cost of the stream covers so many bytes of unread responses.
+  static constexpr std::size_t kCoveredBytes = 256;
 
   // The replica's thread only stores the reply. The port's thread does the rest, even if the stream has closed.
   struct Renewal {
@@ -150,8 +158,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     const ServiceContext& node = service_.node_;
     MemoryLedger& ledger = node.dispatcher->memory();
     constexpr std::uint64_t kBytes = methods::kLeaseKeepAlive.cost.element_bytes;
-    // A stream can always have one renewal in flight.
-    while (!has_ended_ && !waiting_.empty() &&
+    // A stream whose client reads can always have one renewal in flight.
+    while (!has_ended_ && !is_paused_ && !waiting_.empty() &&
            in_flight_.size() < node.thresholds.renewals_in_flight &&
            (in_flight_.empty() || kBytes <= ledger.Available(MemoryAccount::kRequests))) {
       const std::shared_ptr<Renewal>& renewal =
@@ -220,10 +228,19 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
         break;
       }
     }
+    ChargeUnread();
     RenewWaiting();
-    if (is_half_closed_ && in_flight_.empty()) {
+    if (is_half_closed_ && in_flight_.empty() && waiting_.empty()) {
       End(absl::OkStatus());
     }
+  }
+
+  // A stream without memory for its responses pauses until its client has read them. A buffer grows by doubling.
+  void ChargeUnread() {
+    const std::size_t waiting = client_.waiting_bytes();
+    const std::size_t bytes = waiting > kCoveredBytes && client_.AwaitDelivery() ? 2 * waiting : 0;
+    is_paused_ = bytes != 0 && (is_paused_ || !unread_.TryResize(bytes));
+    unread_.Resize(bytes);
   }
 
   void SendResponse(const Renewal& renewal) {
@@ -259,9 +276,17 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   std::list<std::int64_t> waiting_;  // lease IDs not yet submitted
   std::list<std::shared_ptr<Renewal>> in_flight_;
   Instant last_done_;  // the deadline of the latest request that is done
+  rpc::BuiltMemory unread_;
+  bool is_paused_ = false;
   bool is_half_closed_ = false;
   bool has_ended_ = false;
 };
+
+LeaseService::LeaseService(const ServiceContext* node, Batcher* batcher, RunOnPort run)
+    : node_(*node),
+      batcher_(*batcher),
+      run_(std::move(run)),
+      unread_responses_(&node->dispatcher->memory(), /*minimum_bytes=*/0) {}
 
 RpcTable LeaseService::Rpcs() {
   return {

@@ -6,6 +6,7 @@
 #include <cstdint>
 
 #include "server/node/etcd/call.h"
+#include "server/node/rpc/built_memory.h"
 
 namespace lockstep::server::etcd {
 
@@ -13,8 +14,7 @@ namespace lockstep::server::etcd {
 class LeaseService {
  public:
   // `node` and `batcher` must outlive the service. `run` is not used before the first call.
-  LeaseService(const ServiceContext* node, Batcher* batcher, RunOnPort run)
-      : node_(*node), batcher_(*batcher), run_(std::move(run)) {}
+  LeaseService(const ServiceContext* node, Batcher* batcher, RunOnPort run);
 
   RpcTable Rpcs();
 
@@ -24,6 +24,7 @@ class LeaseService {
   const ServiceContext& node_;
   Batcher& batcher_;
   RunOnPort run_;
+  rpc::BuiltMemory::Pool unread_responses_;  // of keep-alives
   OpenStreams<KeepAlive> streams_;
 };
 
