@@ -112,8 +112,10 @@ final class Driver {
 
   public static void main(String[] unused) {
     var threads = Executors.newFixedThreadPool(32);
+    var putThreads = Executors.newCachedThreadPool(); // so that puts can exceed the limit of open calls
     new BufferedReader(new InputStreamReader(System.in)).lines().map(line -> line.split(" ")).forEach(words ->
-        threads.execute(() -> execute(words[0], words[1], words[2], Arrays.copyOfRange(words, 3, words.length))));
+        (words[2].equals("put") ? putThreads : threads)
+            .execute(() -> execute(words[0], words[1], words[2], Arrays.copyOfRange(words, 3, words.length))));
     System.exit(0);
   }
 }

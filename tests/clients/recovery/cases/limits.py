@@ -40,6 +40,18 @@ def stream_limit(scene):
         wait('the responses', lambda: all(each['created'] or each['retry'] for each in sum(calls, [])), PATIENCE)
 
 
+@case('too many open calls')
+def call_limit(scene):
+    scene.start()
+    scene.connect('put')
+    with other_connection(scene, on_streams(100_000, lambda stream: call(stream, KV + 'Range'))):
+        with scene.without_quorum():  # keeps the first 100 puts open
+            for _ in range(110):
+                calls = scene.put().calls
+            wait('a refusal for each library', lambda: scene.is_etcd or all(
+                any(each['error'] for each in reports) for reports in zip(*calls)), PATIENCE)
+
+
 def watch_beside_connections(scene, count):
     """Opens up to `count` other connections, until the member refuses more. They close after the watches start."""
     scene.start_revision = scene.sync()
