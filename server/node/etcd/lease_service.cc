@@ -135,6 +135,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
  private:
   // Only a transport without flow control can reach this limit.
   static constexpr std::size_t kWaitingMax = 100'000;
+  // So many streams of a loop can have all their renewals in flight.
+  static constexpr std::uint64_t kBusyStreamsMax = 8;
   // The cost of the stream covers so many bytes of unread responses.
   static constexpr std::size_t kCoveredBytes = 256;
 
@@ -156,17 +158,24 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   void RenewWaiting() {
     const ServiceContext& node = service_.node_;
-    MemoryLedger& ledger = node.dispatcher->memory();
+    const MemoryLedger& ledger = node.dispatcher->memory();
     constexpr std::uint64_t kBytes = methods::kLeaseKeepAlive.cost.element_bytes;
+    // Other requests queue behind the renewals on their way to the replica and back.
+    const std::uint64_t all_bytes_max =
+        kBusyStreamsMax * node.thresholds.renewals_in_flight * kBytes;
+    const auto has_capacity = [&] {
+      return service_.renewals_.charged_bytes() < all_bytes_max &&
+             kBytes <= ledger.Available(MemoryAccount::kRequests);
+    };
     // A stream whose client reads can always have one renewal in flight.
     while (!has_ended_ && !is_paused_ && !waiting_.empty() &&
            in_flight_.size() < node.thresholds.renewals_in_flight &&
-           (in_flight_.empty() || kBytes <= ledger.Available(MemoryAccount::kRequests))) {
+           (in_flight_.empty() || has_capacity())) {
       const std::shared_ptr<Renewal>& renewal =
           in_flight_.emplace_back(std::make_shared<Renewal>());
       const Instant now = node.Now();
       renewal->id = waiting_.front();
-      renewal->memory = MemoryHold(ledger.meter(MemoryAccount::kRequests), kBytes);
+      renewal->memory = MemoryHold(service_.renewals_, kBytes);
       renewal->deadline = now + node.thresholds.request_timeout;
       waiting_.pop_front();
       Renew(renewal, now);
@@ -286,6 +295,7 @@ LeaseService::LeaseService(const ServiceContext* node, Batcher* batcher, RunOnPo
     : node_(*node),
       batcher_(*batcher),
       run_(std::move(run)),
+      renewals_(&node->dispatcher->memory().meter(MemoryAccount::kRequests)),
       unread_responses_(&node->dispatcher->memory(), /*minimum_bytes=*/0) {}
 
 RpcTable LeaseService::Rpcs() {

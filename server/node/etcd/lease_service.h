@@ -24,6 +24,7 @@ class LeaseService {
   const ServiceContext& node_;
   Batcher& batcher_;
   RunOnPort run_;
+  MemoryMeter renewals_;                     // in flight
   rpc::BuiltMemory::Pool unread_responses_;  // of keep-alives
   OpenStreams<KeepAlive> streams_;
 };

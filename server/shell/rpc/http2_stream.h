@@ -126,6 +126,13 @@ struct Http2Connection::Stream final : public Client {
     CountUnsent();
     awaits_writable = awaits_writable || waiting_bytes() > kUnsentPerStreamMax;
     Resume();
+    // The exchange may accept input again. Without a window, no write would notice that.
+    if (!buffered_input.empty() && !is_queued) {
+      QueueIfUnblocked();
+      if (is_queued) {
+        connection.dependencies_.pending_output.push_back(connection.id_);
+      }
+    }
   }
   // Encodes the next piece once `out` is sent.
   void Refill() {

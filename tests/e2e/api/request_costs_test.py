@@ -1,13 +1,13 @@
 """Each call is charged for its decoded request and for what it keeps, and is refused in the same way at each member."""
 
 import queue
+import struct
 from typing import Any
 
 import grpc  # type: ignore[import]
 import pytest
 
-from harness import MIB, wait
-from harness.http2 import field
+from harness import MIB, http2, wait
 from harness.rpc import ALL_KEYS, ETCD, MODULES, TIMEOUT_S, V1, Client, put_op
 
 LOCK, ELECTION = MODULES['etcd.lock'], MODULES['etcd.election']
@@ -49,7 +49,7 @@ def test_transactions_with_many_operations_take_turns(member, call):
 
 
 def test_request_that_can_never_be_decoded_names_the_remedy(call):
-    unknown_fields = field(1, b'k') + 700_000 * field(15, b'')
+    unknown_fields = http2.field(1, b'k') + 700_000 * http2.field(15, b'')
     for path, request in ((TXN, nested_gets(42)), ('/etcdserverpb.KV/Put', unknown_fields)):
         error = failure(call.channel.unary_unary(path), request, TIMEOUT_S)
         assert error.code() == EXHAUSTED
@@ -58,10 +58,10 @@ def test_request_that_can_never_be_decoded_names_the_remedy(call):
 
 
 def test_decoding_stops_at_the_limit_of_operations(member, call):
-    comparisons, before = 700_000 * field(1, b''), member.memory('VmHWM')
+    comparisons, before = 700_000 * http2.field(1, b''), member.memory('VmHWM')
     session = V1.Session(id=1, sequence=1)
-    for path, request in ((TXN, comparisons), (TXN, field(2, field(4, comparisons))),
-                          ('/lockstep.v1.Kv/Get', comparisons), ('/lockstep.v1.Kv/Txn', 700_000 * field(2, b'')),
+    for path, request in ((TXN, comparisons), (TXN, http2.field(2, http2.field(4, comparisons))),
+                          ('/lockstep.v1.Kv/Get', comparisons), ('/lockstep.v1.Kv/Txn', 700_000 * http2.field(2, b'')),
                           ('/lockstep.v1.Kv/Execute',
                            V1.ExecuteRequest(session=session, txn=comparisons).SerializeToString())):
         error = failure(call.channel.unary_unary(path), request, TIMEOUT_S)
@@ -111,6 +111,33 @@ def test_waiter_without_memory_for_its_watch_learns_the_cause(call):
     assert (lock.code(), observer.code()) == (EXHAUSTED, grpc.StatusCode.UNAVAILABLE)
     assert all('no memory for another watch' in each.details() for each in (lock, observer))
     wait("the deletion of the waiter's key", lambda: call('Range', **ALL_KEYS).count == 1)
+
+
+def test_unread_keep_alives_are_charged_and_pause_their_streams(member, call):
+    lease, count = call('LeaseGrant', ID=1 << 62, TTL=600).ID, 4000
+    requests = count * http2.message(ETCD.LeaseKeepAliveRequest(ID=lease).SerializeToString())
+    opening = (http2.PREFACE + http2.frame(http2.SETTINGS, payload=struct.pack('>HI', 4, 0)) +  # without a window
+               http2.call(1, '/etcdserverpb.Lease/LeaseKeepAlive') +
+               http2.frames(http2.DATA, http2.END_STREAM, 1, requests))
+    connections = [member.cluster.cleanup.enter_context(member.socket()) for _ in range(100)]
+    for connection in connections:
+        connection.sendall(opening)
+    wait('the charge', lambda: reserved(member, 'lists') > 8 * MIB)
+    assert call('Range', key=b'k').count == 0
+    assert reserved(member, 'lists') < 24 * MIB, 'all responses together would take more'
+
+    window = (1 << 30).to_bytes(4, 'big')
+    for connection in connections:
+        connection.sendall(b''.join(http2.frame(http2.WINDOW_UPDATE, 0, stream, window) for stream in (0, 1)))
+    for connection in connections:
+        responses, kind, flags = b'', None, 0
+        with connection.makefile('rb') as received:
+            while not (kind == http2.HEADERS and flags & http2.END_STREAM):
+                head = received.read(9)
+                kind, flags, payload = head[3], head[4], received.read(int.from_bytes(head[:3], 'big'))
+                responses += payload if kind == http2.DATA else b''
+        assert responses.count(http2.varint(lease)) == count
+    wait('the release of the memory', lambda: reserved(member, 'lists') == 0)
 
 
 def test_campaign_counts_its_value_once(member):
