@@ -549,7 +549,7 @@ bool Http2Connection::ServeWaiting() {
       stream->awaits_writable = false;
       stream->exchange->OnWritable();
     }
-    if (!stream->buffered_input.empty()) {
+    if (stream->has_acceptable_input()) {
       const std::string buffered_input = std::exchange(stream->buffered_input, {});
       policy_.Release(stream->account, buffered_input.size());
       HandleData(*stream, buffered_input);

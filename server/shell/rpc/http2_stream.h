@@ -184,10 +184,12 @@ struct Http2Connection::Stream final : public Client {
            (!half_closed && (exchange == nullptr || prefix_size != 0));
   }
   bool is_busy() const { return exchange != nullptr && !exchange->accepts_messages(); }
+  bool has_acceptable_input() const { return !buffered_input.empty() && !is_busy(); }
   // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.
+  // A busy exchange gets OnWritable() too, because it may be waiting for that.
   void QueueIfUnblocked() {
-    if ((!buffered_input.empty() || is_writable()) && !is_queued &&
-        waiting_bytes() <= kUnsentPerStreamMax && !is_busy()) {
+    if ((has_acceptable_input() || is_writable()) && !is_queued &&
+        waiting_bytes() <= kUnsentPerStreamMax) {
       is_queued = true;
       connection.unblocked_.push_back(id);
     }

@@ -2,6 +2,7 @@
 
 import queue
 import struct
+import time
 from typing import Any
 
 import grpc  # type: ignore[import]
@@ -122,7 +123,12 @@ def test_unread_keep_alives_are_charged_and_pause_their_streams(member, call):
     connections = [member.cluster.cleanup.enter_context(member.socket()) for _ in range(100)]
     for connection in connections:
         connection.sendall(opening)
-    wait('the charge', lambda: reserved(member, 'lists') > 8 * MIB)
+
+    def has_paused():
+        before = reserved(member, 'lists')
+        time.sleep(0.5)
+        return reserved(member, 'lists') == before > 8 * MIB
+    wait('the streams to pause', has_paused)
     assert call('Range', key=b'k').count == 0
     assert reserved(member, 'lists') < 24 * MIB, 'all responses together would take more'
 
