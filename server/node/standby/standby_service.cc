@@ -47,8 +47,11 @@ absl::Status ServeStandbyStatus(CallPtr& call) {
   return absl::OkStatus();
 }
 
-absl::Status HasDiverged(const Link& link) {
-  return absl::FailedPreconditionError("the two clusters have diverged: " + link.divergence());
+// A link has no worker after a divergence, and from the moment at which this member stops leading.
+absl::Status WhyNoWorker(const Link& link) {
+  return link.divergence().empty() ? NotReady("the leader has changed")
+                                   : absl::FailedPreconditionError(
+                                         "the two clusters have diverged: " + link.divergence());
 }
 
 absl::Status NoLink() {
@@ -133,7 +136,7 @@ RpcTable StandbyService::Rpcs() {
       OperatorRpc<Empty>(methods::kStandbyCompare,
                          [this](const Local& local, const LocalState& state, const Empty&) {
                            if (worker_ == nullptr) {
-                             return state.link.urls().empty() ? NoLink() : HasDiverged(state.link);
+                             return state.link.urls().empty() ? NoLink() : WhyNoWorker(state.link);
                            }
                            LOCKSTEP_RETURN_IF_ERROR(worker_->CheckSwitchover(local));
                            worker_->CompareNow();
@@ -165,7 +168,7 @@ absl::Status StandbyService::Switchover(const Local& local, const LocalState& st
     return state.link.switchover() == Link::FINISHED ? absl::OkStatus() : NoLink();
   }
   const absl::Status status =
-      worker_ == nullptr ? HasDiverged(state.link) : worker_->Switchover(local, fence_timeout);
+      worker_ == nullptr ? WhyNoWorker(state.link) : worker_->Switchover(local, fence_timeout);
   if (status.ok() || absl::IsUnknown(status) || state.link.switchover() == Link::NONE) {
     return status;
   }
