@@ -1,8 +1,13 @@
 #include "sim/base/heap.h"
 
+#include <execinfo.h>
+
 #include <algorithm>
+#include <array>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/debugging/symbolize.h"
+#include "absl/strings/str_cat.h"
 
 // Each is null unless the program has that allocator.
 // NOLINTBEGIN(readability-identifier-naming,bugprone-reserved-identifier)
@@ -62,11 +67,38 @@ class Heap::Blocks {
     return counts;
   }
 
+  static auto CountByStack(const Heap* heap) {
+    const HeapScope scope(nullptr);
+    std::vector<std::map<std::string, std::uint64_t>> counts(heap->generation_ -
+                                                             heap->first_recorded_ + 1);
+    for (const auto& [address, block] : instance->blocks_) {
+      if (block.heap == heap && block.stack != nullptr) {
+        ++counts[block.generation - heap->first_recorded_]
+                [absl::StrCat(block.bytes, " bytes, allocated by", Describe(*block.stack))];
+      }
+    }
+    return counts;
+  }
+
  private:
+  using Stack = std::array<void*, 16>;
+
+  static std::string Describe(const Stack& stack) {
+    std::string text;
+    for (void* const address : stack) {
+      std::array<char, 256> name = {};
+      if (absl::Symbolize(address, name.data(), name.size())) {
+        absl::StrAppend(&text, "\n  ", name.data());
+      }
+    }
+    return text;
+  }
+
   struct Block {
     Heap* heap = nullptr;
     std::size_t bytes = 0;
     std::size_t generation = 0;
+    const Stack* stack = nullptr;
   };
 
   static void OnAllocation(const void* address, std::size_t bytes) {
@@ -76,7 +108,12 @@ class Heap::Blocks {
     }
     Blocks* const self = instance;
     instance = nullptr;  // the table allocates too
-    self->blocks_[address] = {heap, bytes, heap->generation_};
+    Block& block = self->blocks_[address] = {heap, bytes, heap->generation_};
+    if (heap->recorded_sizes_.contains(bytes)) {
+      Stack stack = {};
+      backtrace(stack.data(), static_cast<int>(stack.size()));
+      block.stack = &*self->stacks_.insert(stack).first;
+    }
     instance = self;
     heap->bytes_ += bytes;
     heap->peak_bytes_ = std::max(heap->peak_bytes_, heap->bytes_);
@@ -97,6 +134,7 @@ class Heap::Blocks {
   static inline constinit thread_local Blocks* volatile instance = nullptr;
 
   absl::flat_hash_map<const void*, Block> blocks_;
+  std::set<Stack> stacks_;
   int heaps_ = 0;
 };
 
@@ -110,6 +148,15 @@ Heap::~Heap() { Blocks::RemoveHeap(this); }
 
 std::vector<std::map<std::size_t, std::uint64_t>> Heap::CountBlocks() const {
   return Blocks::Count(this);
+}
+
+void Heap::RecordStacks(std::set<std::size_t> sizes) {
+  first_recorded_ = ++generation_;
+  recorded_sizes_ = std::move(sizes);
+}
+
+std::vector<std::map<std::string, std::uint64_t>> Heap::CountBlocksByStack() const {
+  return Blocks::CountByStack(this);
 }
 
 }  // namespace lockstep::sim

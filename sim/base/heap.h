@@ -8,6 +8,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <set>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -32,8 +34,14 @@ class Heap {
 
   // Each block belongs to the generation in which it was allocated. The first is 0.
   void BeginGeneration() { ++generation_; }
+  std::size_t generation() const { return generation_; }
   // Returns, for each generation, the number of its blocks by their size.
   std::vector<std::map<std::size_t, std::uint64_t>> CountBlocks() const;
+
+  // Forgets the generations so far. From now on, records the call stack of each block that has one of these sizes.
+  void RecordStacks(std::set<std::size_t> sizes);
+  // Returns, for each generation, the number of those blocks by their size and stack, as text.
+  std::vector<std::map<std::string, std::uint64_t>> CountBlocksByStack() const;
 
  private:
   class Blocks;
@@ -42,6 +50,8 @@ class Heap {
   std::uint64_t peak_bytes_ = 0;
   std::uint64_t recent_peak_bytes_ = 0;
   std::size_t generation_ = 0;
+  std::size_t first_recorded_ = 0;  // generation
+  std::set<std::size_t> recorded_sizes_;
 };
 
 // Attributes allocations to `heap` while it exists. Null stands for the simulator itself. Scopes nest, and a task must

@@ -225,7 +225,13 @@ namespace lockstep::sim {
   PROBE(kLivenessPhaseBegan, "liveness phase") \
   PROBE(kLivenessPhaseWithLastingFaults, "liveness phase beside lasting faults") \
   PROBE(kDataUnloaded, "data unloaded for a snapshot") \
-  PROBE(kTombstonesPacked, "checkpoint with packed tombstones")
+  PROBE(kTombstonesPacked, "checkpoint with packed tombstones") \
+  PROBE(kFenceRequested, "fence requested") \
+  PROBE(kStandbySeeding, "standby begins to load a snapshot") \
+  PROBE(kSwitchedOver, "switchover") \
+  PROBE(kStandbyPromoted, "standby promoted") \
+  PROBE(kRevisionReplayed, "revision replayed to etcd") \
+  PROBE(kDivergenceReported, "divergence of a standby reported")
 // clang-format on
 
 #define LOCKSTEP_PROBE_ENUMERATOR(enumerator, name) enumerator,

@@ -22,48 +22,49 @@ struct Later {
 void Scheduler::At(SimTime time, EventKind kind, std::uint16_t target, std::uint32_t life,
                    std::uint64_t payload) {
   const HeapScope unmeasured(nullptr);
-  heap_.push_back({.time = std::max(time, now_),
-                   .sequence = next_sequence_,
-                   .kind = kind,
-                   .target = target,
-                   .life = life,
-                   .payload = payload});
-  ++next_sequence_;
-  std::push_heap(heap_.begin(), heap_.end(), Later{});
+  queue_->heap.push_back({.time = std::max(time, queue_->now),
+                          .sequence = queue_->next_sequence,
+                          .kind = kind,
+                          .target = static_cast<std::uint8_t>(target),
+                          .cluster = cluster_,
+                          .life = life,
+                          .payload = payload});
+  ++queue_->next_sequence;
+  std::push_heap(queue_->heap.begin(), queue_->heap.end(), Later{});
 }
 
 void Scheduler::Call(SimTime time, std::function<void()> function) {
   const HeapScope unmeasured(nullptr);
-  if (free_callbacks_.empty()) {
-    free_callbacks_.push_back(callbacks_.size());
-    callbacks_.emplace_back();
+  if (queue_->free_callbacks.empty()) {
+    queue_->free_callbacks.push_back(queue_->callbacks.size());
+    queue_->callbacks.emplace_back();
   }
-  const std::uint64_t slot = free_callbacks_.back();
-  free_callbacks_.pop_back();
-  callbacks_[slot] = std::move(function);
+  const std::uint64_t slot = queue_->free_callbacks.back();
+  queue_->free_callbacks.pop_back();
+  queue_->callbacks[slot] = std::move(function);
   At(time, EventKind::kCallback, 0, 0, slot);
 }
 
 void Scheduler::RunCallback(const Event& event) {
-  const std::function<void()> function = std::exchange(callbacks_[event.payload], nullptr);
-  free_callbacks_.push_back(event.payload);
+  const std::function<void()> function = std::exchange(queue_->callbacks[event.payload], nullptr);
+  queue_->free_callbacks.push_back(event.payload);
   function();
 }
 
 Event Scheduler::Pop() {
-  CORE_ASSERT(!heap_.empty());
-  std::pop_heap(heap_.begin(), heap_.end(), Later{});
-  const Event event = heap_.back();
-  heap_.pop_back();
-  CORE_ASSERT(event.time >= now_);
-  now_ = event.time;
-  ++popped_;
+  CORE_ASSERT(!queue_->heap.empty());
+  std::pop_heap(queue_->heap.begin(), queue_->heap.end(), Later{});
+  const Event event = queue_->heap.back();
+  queue_->heap.pop_back();
+  CORE_ASSERT(event.time >= queue_->now);
+  queue_->now = event.time;
+  ++queue_->popped;
   return event;
 }
 
 void Scheduler::IdleUntil(SimTime time) {
-  CORE_ASSERT(heap_.empty() || heap_.front().time >= time);
-  now_ = std::max(now_, time);
+  CORE_ASSERT(queue_->heap.empty() || queue_->heap.front().time >= time);
+  queue_->now = std::max(queue_->now, time);
 }
 
 }  // namespace lockstep::sim

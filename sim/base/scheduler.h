@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <vector>
 
 #include "sim/base/sim_time.h"
@@ -28,7 +29,8 @@ struct Event {
   SimTime time;
   std::uint64_t sequence = 0;  // breaks ties: what was scheduled first happens first
   EventKind kind = EventKind::kDeliver;
-  std::uint16_t target = 0;
+  std::uint8_t target = 0;
+  std::uint16_t cluster = 0;  // of the Scheduler that added it
   // Of the target when the event was made: one for a process that is gone means nothing.
   std::uint32_t life = 0;
   std::uint64_t payload = 0;
@@ -36,18 +38,23 @@ struct Event {
 
 class Scheduler {
  public:
+  Scheduler() = default;
+  // Shares the time and the events of `world`, and marks those that it adds with `cluster`.
+  Scheduler(const Scheduler& world, std::uint16_t cluster)
+      : queue_(world.queue_), cluster_(cluster) {}
+
   // Time only moves in Pop().
-  SimTime now() const { return now_; }
+  SimTime now() const { return queue_->now; }
 
   // Events popped so far.
-  std::uint64_t popped() const { return popped_; }
+  std::uint64_t popped() const { return queue_->popped; }
 
   // Adds an event. One for a moment that has passed happens now, after what is due already.
   void At(SimTime time, EventKind kind, std::uint16_t target = 0, std::uint32_t life = 0,
           std::uint64_t payload = 0);
   void After(Duration delay, EventKind kind, std::uint16_t target = 0, std::uint32_t life = 0,
              std::uint64_t payload = 0) {
-    At(now_ + delay, kind, target, life, payload);
+    At(now() + delay, kind, target, life, payload);
   }
 
   // Adds a kCallback event.
@@ -55,10 +62,10 @@ class Scheduler {
   // Handles one.
   void RunCallback(const Event& event);
 
-  bool empty() const { return heap_.empty(); }
+  bool empty() const { return queue_->heap.empty(); }
 
   // When the next event is due. REQUIRES: !empty().
-  SimTime next_time() const { return heap_.front().time; }
+  SimTime next_time() const { return queue_->heap.front().time; }
 
   // Moves time to the next event and takes it. REQUIRES: !empty().
   Event Pop();
@@ -67,12 +74,17 @@ class Scheduler {
   void IdleUntil(SimTime time);
 
  private:
-  std::vector<Event> heap_;                       // binary, the earliest (time, sequence) in front
-  std::vector<std::function<void()>> callbacks_;  // by payload
-  std::vector<std::uint64_t> free_callbacks_;
-  SimTime now_;
-  std::uint64_t next_sequence_ = 0;
-  std::uint64_t popped_ = 0;
+  struct Queue {
+    std::vector<Event> heap;                       // binary, the earliest (time, sequence) in front
+    std::vector<std::function<void()>> callbacks;  // by payload
+    std::vector<std::uint64_t> free_callbacks;
+    SimTime now;
+    std::uint64_t next_sequence = 0;
+    std::uint64_t popped = 0;
+  };
+
+  const std::shared_ptr<Queue> queue_ = std::make_shared<Queue>();
+  const std::uint16_t cluster_ = 0;
 };
 
 }  // namespace lockstep::sim

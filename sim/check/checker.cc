@@ -133,6 +133,8 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddReadCheckers();
   AddCommandCheckers();
   AddRefusalCheckers();
+  AddClusterModeCheckers();
+  AddRetentionCheckers();
   AddWatchCheckers();
   AddWatchCostCheckers();
   AddSessionCheckers();

@@ -84,6 +84,8 @@ class Checkers {
   void AddReadCheckers();
   void AddCommandCheckers();
   void AddRefusalCheckers();
+  void AddClusterModeCheckers();
+  void AddRetentionCheckers();
   void AddWatchCheckers();
   void AddWatchCostCheckers();
   void AddSessionCheckers();

@@ -357,13 +357,14 @@ void Disk::DisarmFaults() {
   cut_in_ = 0;
 }
 
-Disk::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {
+Disk::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes, std::string_view read_file) {
   CORE_ASSERT(std::this_thread::get_id() == owner_);
   ++counters_.operations;
   ++counters_.by_kind[static_cast<std::size_t>(kind)];
   Decision decision;
   for (DiskFault& fault : faults_) {
-    if (!fault.kinds.Contains(kind) || fault.nth == 0 || fault.bytes.value_or(bytes) != bytes) {
+    if (!fault.kinds.Contains(kind) || fault.nth == 0 || fault.bytes.value_or(bytes) != bytes ||
+        (fault.file != nullptr && read_file.find(fault.file) == std::string_view::npos)) {
       continue;  // not of its kind, or spent
     }
     if (--fault.nth > 0) {
@@ -475,7 +476,7 @@ IoResult FileHandle::Read(std::uint64_t offset, std::size_t size, char* to, std:
   if (file_->is_directory) {
     return IoResult::kInvalid;
   }
-  const Decision decision = disk_.Admit(OperationKind::kRead, size);
+  const Decision decision = disk_.Admit(OperationKind::kRead, size, name_);
   if (decision.verdict == Verdict::kProceed) {
     const std::string_view bytes = file_->image.bytes();
     if (offset < bytes.size()) {

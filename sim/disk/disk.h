@@ -262,7 +262,7 @@ class Disk {
   };
 
   // Counts an operation, which asks for so many bytes. A power cut goes before an error.
-  Decision Admit(OperationKind kind, std::uint64_t bytes = 0);
+  Decision Admit(OperationKind kind, std::uint64_t bytes = 0, std::string_view read_file = {});
   // Tells the observer of an operation that Admit() has counted.
   IoResult Report(OperationKind kind, const Decision& decision, IoResult result,
                   std::string_view file, std::uint64_t offset = 0, std::uint64_t size = 0,

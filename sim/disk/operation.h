@@ -82,6 +82,8 @@ struct DiskFault {
   std::optional<std::uint64_t> bytes = std::nullopt;
   // A write or sync that it fails reports a write-back error: FileImage::Evict() happens to the file.
   bool evicts = false;
+  // If set, it counts and strikes only reads of files whose names contain this.
+  const char* file = nullptr;
 };
 
 // One operation that has just ended. The views live only while the observer runs.

@@ -1,18 +1,21 @@
-// A drill is a self-contained test of an operator procedure, such as a restore. It runs on private machines and does
-// not affect the simulated cluster. Its nodes meet the network faults of `plan`. Every function throws
-// Violation if a check fails.
+// A drill runs an operator's commands, such as a restore, on a copy of a disk. It takes no simulated time, and does not
+// affect the cluster. Every function throws Violation if a check fails.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILLS_H_
 #define LOCKSTEP_SIM_DRILLS_DRILLS_H_
 
+#include <cstddef>
+#include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/kv/rows.h"
 #include "core/random.h"
 #include "core/types.h"
 #include "server/node/datadir/recover.h"
-#include "sim/base/probes.h"
+#include "sim/base/property.h"
 #include "sim/check/judge/judge.h"
 #include "sim/disk/disk.h"
 #include "sim/machine/node.h"
@@ -20,6 +23,30 @@
 #include "storage/identity.h"
 
 namespace lockstep::sim {
+
+// The files with which a restored or recovered cluster begins.
+struct Successor {
+  struct Member {
+    std::shared_ptr<Disk> disk;
+    server::Settings flags;
+    std::size_t machine = 0;  // from 0
+  };
+  Property property;
+  std::vector<Member> members;
+  std::size_t machines = 1;  // the others join
+  Revision last_copied;      // the last revision of the old cluster that the files have
+  Revision revision;         // of the files
+  bool skips_revisions = true;
+};
+
+// Performs what needs running nodes and simulated time (sim/world/procedures).
+class ProcedureRunner {
+ public:
+  virtual ~ProcedureRunner() = default;
+  virtual void BeginStep(const Fault& step) = 0;
+  // Starts the cluster with number `to`. With 0, it is stopped again after its first checks.
+  virtual void StartSuccessor(Successor successor, std::uint16_t to) = 0;
+};
 
 // Checks that scheduled backups are written exactly when due, get their final name only once intact and durable, and
 // are deleted neither too early nor too late.
@@ -35,13 +62,10 @@ bool RunCorruptionDrill(const SimNode& node, const Judge& judge, Random random);
 // Deletes, restores and moves etcd's member/ directory and wal-dir between starts.
 void RunMemberDirectoryDrill(Random random);
 
-// Recovers a cluster from a copy of `disk`, which belongs to node `identity`. Returns false if there is nothing to
+// Recovers a cluster from a copy of `disk`, which belongs to node `identity`. Returns nullopt if there is nothing to
 // recover, as on a corrupt disk.
-bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
-                      const Judge& judge, Random random);
-
-// Checks that members deny anonymous clients while they replay their logs.
-void RunReplayDrill(Random random);
+std::optional<Successor> RunRecoveryDrill(const storage::Identity& identity, const Disk& disk,
+                                          const Plan& plan, const Judge& judge, Random random);
 
 // Exports state.db from a copy of `disk`, possibly after an injected I/O error. Returns the snapshot file, or nullopt
 // if the node's files are missing or corrupt.
@@ -49,10 +73,10 @@ std::optional<std::string> RunBackupDrill(const storage::Identity& identity, con
                                           const Judge& judge, Random random);
 
 // Restores `snapshot`, the output of the Snapshot RPC, with random options and interruptions. The result must be the
-// committed state at the snapshot's index, at revision `at_least` or later. Returns false, and does nothing, if the
+// committed state at the snapshot's index, at revision `at_least` or later. Returns nullopt, and does nothing, if the
 // run's faults void that guarantee.
-bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Plan& plan,
-                     const Judge& judge, Random random);
+std::optional<Successor> RunRestoreDrill(const std::string& snapshot, Revision at_least,
+                                         const Plan& plan, const Judge& judge, Random random);
 
 // If `snapshot` does not match its hash, checks that a restore refuses it, and returns true.
 bool RunCorruptRestoreDrill(const std::string& snapshot, Random random);
@@ -63,13 +87,6 @@ void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
 
 // Checks that state.db respects the reserve of a nearly full disk, and frees space after deletes.
 void RunSpaceDrill(Random random);
-
-// Moves clients between two clusters with `lockstepctl standby`, during faults of both and of the links between them.
-// Returns the steps that it took.
-std::string RunSwitchoverDrill(const Plan& plan, Random random);
-
-// Copies, loses, corrupts and restores the volumes of a running cluster.
-void RunVolumeDrill(const Plan& plan, Random random, ProbeCounts& probes);
 
 }  // namespace lockstep::sim
 

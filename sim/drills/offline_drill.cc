@@ -46,7 +46,7 @@ void InjectInterruption(Disk& disk, Interruption how, std::uint64_t nth, bool ev
 }
 
 Settings OfflineSettings(const Disk& original) {
-  Settings settings = DeploymentSettings(1, 1);
+  Settings settings = DeployedSettings(1, 1);
   settings.page_bytes = storage::kPageBytesDefault;
   settings.sector_bytes = static_cast<std::int64_t>(original.sector_bytes());
   return settings;
@@ -104,7 +104,7 @@ DrillFailure FailureOf(Property property, const char* situation, NodeId node) {
 }
 
 OfflineDrill::OfflineDrill(const Disk& original, Random random, DrillFailure failure)
-    : deployment_(OfflineSettings(original), random.Child(0)),
+    : lone_(OfflineSettings(original), random.Child(0)),
       random_(random.Child(1)),
       failure_(std::move(failure)) {
   disk().CopyFilesOf(original);
@@ -112,7 +112,7 @@ OfflineDrill::OfflineDrill(const Disk& original, Random random, DrillFailure fai
 }
 
 void OfflineDrill::SetUnixTime(Duration time) {
-  Process& process = deployment_.environment();
+  Process& process = lone_.environment();
   process.wall_clock_error = process.wall_clock_error + (time - process.UnixTime());
 }
 
@@ -122,7 +122,7 @@ std::vector<std::string> OfflineDrill::NamesIn(const std::filesystem::path& dire
 
 std::unique_ptr<OfflineDrill> OfflineDrill::Fork() {
   auto fork = std::make_unique<OfflineDrill>(disk(), Random(random_.Next()), failure_);
-  fork->deployment_.RunFor(deployment_.environment().Now() - Instant());
+  fork->lone_.RunFor(lone_.environment().Now() - Instant());
   return fork;
 }
 
@@ -172,7 +172,7 @@ void OfflineDrill::EndProcess() {
 }
 
 absl::Status OfflineDrill::RunCommand(absl::FunctionRef<absl::Status()> command) {
-  deployment_.RunFor(kOperatorPause);
+  lone_.RunFor(kOperatorPause);
   absl::Status status = command();
   if (!disk().alive()) {
     status = absl::AbortedError("killed");
@@ -225,10 +225,18 @@ std::variant<server::OpenedFiles, server::StartFailure> OfflineDrill::OpenFiles(
 
 std::optional<OpenedNode> OfflineDrill::Start(server::Settings settings) {
   settings.repair = false;
-  deployment_.RunFor(kOperatorPause);
+  lone_.RunFor(kOperatorPause);
   {
-    SimNode& node = deployment_.Node(0);
-    StartProgress progress = deployment_.StartUntilOpen(node, std::move(settings));
+    SimNode& node = lone_.node();
+    StartProgress progress;
+    node.Deploy(std::move(settings));
+    if (disk().alive()) {  // or it was killed before its first step
+      node.StartUntilOpen(&progress);
+      if (!lone_.Run(Seconds(10), [&node] { return node.machine().is_exiting; })) {
+        disk().KillProcess();  // it waits for other machines
+      }
+      node.EndProcess();
+    }
     reached_databases_ = progress.reached_databases;
     Disarm();
     if (disk().alive() && progress.opened.has_value()) {

@@ -1,5 +1,5 @@
 // The base class of drills in which an operator runs commands on the disk of a stopped node, and checks which files its
-// next start accepts. The node is the only one of a Deployment.
+// next start accepts.
 
 #ifndef LOCKSTEP_SIM_DRILLS_OFFLINE_DRILL_H_
 #define LOCKSTEP_SIM_DRILLS_OFFLINE_DRILL_H_
@@ -27,7 +27,7 @@
 #include "sim/base/fail.h"
 #include "sim/base/violation.h"
 #include "sim/disk/disk.h"
-#include "sim/drills/deployment.h"
+#include "sim/drills/lone_machine.h"
 #include "sim/plan/plan.h"
 #include "storage/node_store.h"
 
@@ -66,7 +66,7 @@ class OfflineDrill {
 
   Disk& disk() { return machine().disk; }
   server::FileSystem& files() { return machine().files; }
-  server::Host host() { return {.environment = deployment_.environment(), .files = files()}; }
+  server::Host host() { return {.environment = lone_.environment(), .files = files()}; }
   Random& random() { return random_; }
   // Sets the wall clock of the operator's commands.
   void SetUnixTime(Duration time);
@@ -132,11 +132,11 @@ class OfflineDrill {
   void CheckLease(const char* name, const kv::Machine& data, kv::LeaseInfo expected) const;
 
  private:
-  Machine& machine() { return deployment_.Node(0).machine(); }
+  Machine& machine() { return lone_.node().machine(); }
   void Disarm();
   void EndProcess();
 
-  Deployment deployment_;
+  LoneMachine lone_;
   Random random_;
   const DrillFailure failure_;
   std::optional<std::uint64_t> errors_when_armed_;  // the disk's error count before an injection

@@ -8,7 +8,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -18,8 +17,6 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "core/base/status_macros.h"
-#include "core/kv/codec.h"
-#include "core/kv/command/requests.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
@@ -30,7 +27,6 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
-#include "sim/drills/deployment.h"
 #include "sim/drills/drills.h"
 #include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
@@ -61,14 +57,17 @@ class RecoveryDrill : public OfflineDrill {
     CutPower(CrashMode::kRandom);  // the files come from a failed machine
   }
 
-  bool Run() {
+  std::optional<Successor> Run() {
+    if (judge_.reference().WasInactiveSince({})) {
+      return std::nullopt;  // the recovered cluster would be a standby, or fenced
+    }
     // A repair has begun to move the files aside.
     const auto has_new_files = [this] {
       const auto record = server::ReadJoinRecord(files(), "/").value_or(std::nullopt);
       return record && record->files_made;
     };
     if (server::JoinRecordOverridesId(files(), "/").value_or(false) && !has_new_files()) {
-      return false;
+      return std::nullopt;
     }
     MoveDatabases();
     absl::StatusOr<storage::LastState> old = ReadOld();
@@ -79,14 +78,14 @@ class RecoveryDrill : public OfflineDrill {
             "but the status was ",
             old.status().ToString());
       }
-      return false;
+      return std::nullopt;
     }
     if (!old.ok()) {
       const std::string why = old.status().ToString();
       // The files do not exist yet, or an injected fault has corrupted them.
       if (absl::IsFailedPrecondition(old.status()) || disk().Explains(why) ||
           judge_.HasSeenAlteredData()) {
-        return false;
+        return std::nullopt;
       }
       Fail("the files could not be read, but no disk fault explains it: " + why);
     }
@@ -98,8 +97,7 @@ class RecoveryDrill : public OfflineDrill {
     RecoverUntilDone();
     CutPower(CrashMode::kDropAll);
     CheckDirectory();
-    CheckNewCluster(StartOrFail("the recovered node", flags_));
-    return true;
+    return CheckNewCluster(StartOrFail("the recovered node", flags_));
   }
 
  private:
@@ -270,8 +268,8 @@ class RecoveryDrill : public OfflineDrill {
     }
   }
 
-  // The new single-node cluster must hold the old data, elect its only voter, commit, and handle the old clients.
-  void CheckNewCluster(OpenedNode started) {
+  // The new single-node cluster must hold the old data.
+  Successor CheckNewCluster(OpenedNode started) {
     if (started.data() == nullptr) {
       Fail("the recovered node started empty");
     }
@@ -289,20 +287,11 @@ class RecoveryDrill : public OfflineDrill {
       Fail("the new cluster has origin ", members.origin,
            ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin);
     }
-    Settings settings = DeploymentSettings(1, random().Chance(1, 3) ? 3 : 1);
-    settings.application = plan_.settings.application;
-    Deployment cluster(settings, Random(random().Next()));
-    cluster.Note("recover node ", node_.value);
-    // Cluster time continues, and must not be ahead of the true time.
-    cluster.RunFor({static_cast<std::int64_t>(started.data()->time().value)});
-    const SimNode& node = cluster.StartOn(disk(), flags_);
-    cluster.AwaitLeadership("recovery", node);
-    CheckOldClients(cluster, node, started.data()->revision());
-    CheckOldHistory(cluster, node);
-    CheckNewHistory(cluster, node);
-    if (settings.nodes > 1) {
-      cluster.CheckReplication("recovery", plan_);
-    }
+    return {.property = "recovery",
+            .members = {{disk().Clone(), flags_}},
+            .machines = random().Chance(1, 3) ? 3U : 1U,
+            .last_copied = old_.revision,
+            .revision = started.data()->revision()};
   }
 
   // Each lease keeps its keys. Its holder may have renewed it at members that are lost.
@@ -316,49 +305,6 @@ class RecoveryDrill : public OfflineDrill {
         }
       }
       CheckLease("lease", machine, expected);
-    }
-  }
-
-  // Reads and watches must fail at any revision that the old cluster may have used differently.
-  void CheckOldHistory(Deployment& cluster, const SimNode& node) const {
-    const Revision newest = std::max(old_.revision, judge_.reference().revision());
-    for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
-      const auto read =
-          cluster.Execute(node, Read{.range = kv::Range{.keys = {"k"}, .revision = lost}});
-      const std::vector<WatchResponse> responses =
-          cluster.Watch(node, {.keys = {"k"}, .start = lost});
-      if (CommandResultAs<Reason>(read) == nullptr ||
-          !std::holds_alternative<WatchCanceled>(responses.back().said)) {
-        Fail("revision ", lost,
-             " can be read or watched, but must be compacted because the old cluster "
-             "may have used it");
-      }
-    }
-  }
-
-  // New writes can be watched, read at their revisions, and compacted.
-  void CheckNewHistory(Deployment& cluster, const SimNode& node) const {
-    const Revision first = cluster.PutAsMember(node, "k", "first");
-    const Revision second = cluster.PutAsMember(node, "k", "second");
-    const auto read_first = [&]() -> std::string {
-      const auto read =
-          cluster.Execute(node, Read{.range = kv::Range{.keys = {"k"}, .revision = first}});
-      const auto* result = std::get_if<ReadResult>(&read);
-      return result == nullptr || result->range.found.empty()
-                 ? ""
-                 : std::string(result->range.found.front().value.view());
-    };
-    const std::vector<WatchResponse> responses =
-        cluster.Watch(node, {.keys = {"k"}, .start = first});
-    const auto* events = std::get_if<WatchEvents>(&responses.back().said);
-    if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
-      Fail("the new cluster wrote key k at revisions ", first, " and ", second,
-           ", but a watch or a read from revision ", first, " does not return those writes");
-    }
-    if (CommandResultAs<kv::Compacted>(cluster.Execute(node, kv::Compact{second})) == nullptr ||
-        !read_first().empty()) {
-      Fail("a compaction at revision ", second, " must make revision ", first,
-           " unreadable, but failed or had no effect");
     }
   }
 
@@ -412,76 +358,6 @@ class RecoveryDrill : public OfflineDrill {
     return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk().may_have_forgotten();
   }
 
-  // Acts as clients that have seen everything the old cluster committed, on any node.
-  void CheckOldClients(Deployment& cluster, const SimNode& node, Revision recovered) {
-    const server::ReplyResult opened = cluster.Execute(node, kv::OpenSession{Seconds(60)});
-    const auto* session = CommandResultAs<kv::SessionOpened>(opened);
-    if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
-      Fail("opening a session ",
-           session == nullptr ? "failed" : absl::StrCat("returned ID ", session->session.value),
-           ", but must return an ID above ", judge_.canonical().last_index(),
-           ", the highest that the old cluster can have used");
-    }
-    const std::vector<RequestBody> in_flight = CommandsInFlight();
-    const std::vector<server::ReplyResult> responses = cluster.ExecuteAll(node, in_flight);
-    for (std::size_t i = 0; i < responses.size(); ++i) {
-      if (const auto* error = CommandResultAs<Reason>(responses[i]);
-          error == nullptr || *error != Reason::kUnknownSession) {
-        Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session,
-             " of the old cluster, but must reject it as unknown");
-      }
-    }
-    if (const Revision revision = node.replica().machine().revision(); revision != recovered) {
-      Fail("the commands of old sessions must change no key, but the revision went from ",
-           recovered, " to ", revision);
-    }
-
-    const server::ReplyResult done =
-        cluster.Execute(node, kv::Transact{.session = session->session,
-                                           .sequence = 1,
-                                           .transaction = kv::PutTransaction("k", "v")});
-    const auto* result = CommandResultAs<kv::TransactionResult>(done);
-    if (result == nullptr || result->revision <= judge_.reference().revision()) {
-      Fail("the first write ",
-           result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-           ", but must get a revision above the old cluster's ", judge_.reference().revision());
-    }
-  }
-
-  // Returns the commands that clients may still retry in their old sessions: recently committed ones, which this node
-  // may lack, and for each session one that the old cluster never received.
-  std::vector<RequestBody> CommandsInFlight() const {
-    std::vector<RequestBody> commands;
-    std::set<SessionId> sessions;
-    for (const kv::SessionRow& session : old_contents_.sessions) {
-      sessions.insert(session.id);
-    }
-    constexpr std::uint64_t kRecentEntries = 200;
-    const Index last = judge_.canonical().last_index();
-    for (Index index = last; index.value + kRecentEntries > last.value && index != Index();
-         index = index.Previous()) {
-      const std::optional<kv::CommandResult>& result = judge_.reference().ResultAt(index);
-      if (!result.has_value()) {
-        continue;
-      }
-      if (const auto* opened = std::get_if<kv::SessionOpened>(&*result)) {
-        sessions.insert(opened->session);
-      }
-      const std::optional<kv::Command> command =
-          kv::DecodeCommand(judge_.canonical().At(index).entry.payload.view());
-      const auto* transact = command.has_value() ? std::get_if<kv::Transact>(&*command) : nullptr;
-      if (transact != nullptr && transact->session != SessionId()) {
-        commands.push_back(*transact);
-      }
-    }
-    for (const SessionId session : sessions) {
-      commands.emplace_back(kv::Transact{.session = session,
-                                         .sequence = 1'000'000,
-                                         .transaction = kv::PutTransaction("k", "late")});
-    }
-    return commands;
-  }
-
   const storage::Identity identity_;
   const NodeId node_;
   const Plan& plan_;
@@ -498,8 +374,8 @@ class RecoveryDrill : public OfflineDrill {
 
 }  // namespace
 
-bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Plan& plan,
-                      const Judge& judge, Random random) {
+std::optional<Successor> RunRecoveryDrill(const storage::Identity& identity, const Disk& disk,
+                                          const Plan& plan, const Judge& judge, Random random) {
   return RecoveryDrill(identity, disk, plan, judge, random).Run();
 }
 

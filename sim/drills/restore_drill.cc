@@ -29,7 +29,6 @@
 #include "server/node/etcd_files/records.h"
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
-#include "sim/drills/deployment.h"
 #include "sim/drills/drills.h"
 #include "sim/drills/offline_drill.h"
 #include "storage/node_store.h"
@@ -72,9 +71,12 @@ class RestoreDrill : public OfflineDrill {
         plan_(plan),
         judge_(judge) {}
 
-  void Run(Revision at_least) {
+  std::optional<Successor> Run(Revision at_least) {
     server::bolt::Buckets buckets = Check(server::bolt::Read(snapshot_));
     BuildModel(buckets[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
+    if (model_.WasInactiveSince(model_.last_index())) {
+      return std::nullopt;  // the model does not know what a snapshot of a standby has
+    }
     if (model_.revision() < at_least) {
       Fail("the snapshot is at revision ", model_.revision(),
            ", but its member had applied revision ", at_least, " before the request");
@@ -97,9 +99,8 @@ class RestoreDrill : public OfflineDrill {
     CheckData(node);
     if (random().Chance(1, 3)) {
       CompareOrigins(std::move(buckets), node.files.stored.image.membership.membership.origin);
-    } else {
-      Serve();
     }
+    return RestoreOtherMembers();
   }
 
  private:
@@ -444,36 +445,21 @@ class RestoreDrill : public OfflineDrill {
     }
   }
 
-  // Restores the other members too, or lets machines join a single one.
-  void Serve() {
-    const std::size_t members = flags_.members.size();
-    const std::size_t machines = members > 1 || random().Chance(1, 4) ? 3 : 1;
-    Settings settings = DeploymentSettings(members, machines);
-    settings.application = plan_.settings.application;
-    Deployment cluster(settings, Random(random().Next()));
-    cluster.Note("restore ", members, " members");
-    const SimNode& node = cluster.StartOn(disk(), flags_, flags_.node_id.value - 1);
+  Successor RestoreOtherMembers() {
+    Successor restored{.property = "backup",
+                       .members = {{disk().Clone(), flags_, flags_.node_id.value - 1}},
+                       .machines = flags_.members.size() > 1 || random().Chance(1, 4) ? 3U : 1U,
+                       .last_copied = DataRevision(),
+                       .revision = ExpectedRevision(),
+                       .skips_revisions = options_.awaits_skip()};
     for (const auto& [id, member] : flags_.members) {
       if (id != flags_.node_id) {
-        server::Settings flags = flags_;
-        flags.node_id = id;
-        cluster.StartOn(RestoreOtherMember(id, snapshot_)->disk(), flags, id.value - 1);
+        restored.members.push_back(
+            {RestoreOtherMember(id, snapshot_)->disk().Clone(), flags_, id.value - 1});
+        restored.members.back().flags.node_id = id;
       }
     }
-    if (members == 1) {
-      cluster.AwaitLeadership("backup", node);
-      const Revision first = cluster.PutAsMember(node, "k", "v");
-      if (options_.awaits_skip() ? first.value <= ExpectedRevision().value + kv::kRevisionsSkipped
-                                 : first != ExpectedRevision().Next()) {
-        Fail("the first write after the restore ",
-             first == Revision() ? "failed" : Sentence("got revision ", first), ", but must get ",
-             options_.awaits_skip() ? "a revision far beyond " : "revision ",
-             ExpectedRevision().Next());
-      }
-    }
-    if (machines > 1) {
-      cluster.CheckReplication("backup", plan_);
-    }
+    return restored;
   }
 
   std::unique_ptr<OfflineDrill> RestoreOtherMember(NodeId id, std::string file) {
@@ -537,17 +523,16 @@ bool RunCorruptRestoreDrill(const std::string& snapshot, Random random) {
   return true;
 }
 
-bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Plan& plan,
-                     const Judge& judge, Random random) {
+std::optional<Successor> RunRestoreDrill(const std::string& snapshot, Revision at_least,
+                                         const Plan& plan, const Judge& judge, Random random) {
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
-    return false;
+    return std::nullopt;
   }
   // Scripts call this within a cluster event, whose buggify points would make the restored node step down.
   const absl::Cleanup resume = [outer = std::exchange(current_buggifier, nullptr)] {
     current_buggifier = outer;
   };
-  RestoreDrill(snapshot, plan, judge, random).Run(at_least);
-  return true;
+  return RestoreDrill(snapshot, plan, judge, random).Run(at_least);
 }
 
 }  // namespace lockstep::sim

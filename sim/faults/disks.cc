@@ -1,6 +1,7 @@
 // Disk faults and corruption. A node whose disk fails stops, and is restarted after Fault::lasts.
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <iterator>
 #include <map>
@@ -18,6 +19,7 @@
 #include "sim/faults/nemesis.h"
 #include "sim/machine/node.h"
 #include "sim/plan/plan.h"
+#include "storage/log/spill_store.h"
 #include "storage/node_store.h"
 #include "storage/state/value_file.h"
 
@@ -202,6 +204,11 @@ void RevertWhenHarmless(ActiveFault& active) {
   active.TickAfter(Microseconds(active.targets.plan.settings.heartbeat_interval_us));
 }
 
+DiskFault NextReadOfFile(const ActiveFault& active) {
+  constexpr std::array kFiles = {"state.db", "state.db-wal", "-values_", storage::kSpillSuffix};
+  return {.kinds = {OperationKind::kRead}, .file = kFiles.at(active.Count())};
+}
+
 }  // namespace
 
 std::vector<FaultRow> DiskFaults() {
@@ -234,6 +241,25 @@ std::vector<FaultRow> DiskFaults() {
        .begin =
            [](ActiveFault& active) {
              FailInStart(active, {.kinds = {OperationKind::kRead}, .nth = active.Count()});
+           }},
+      {.kind = FaultKind::kFailRead,
+       .name = "fail-read",
+       .help = "The next read of a `file` fails. 0: `state.db` or a file beside it; 1: its "
+               "write-ahead log; 2: a value file; 3: the spilled log.",
+       .lasts = true,
+       .amount = {"file", 0, 3, DrawBetween<0, 3>},
+       .begin = [](ActiveFault& active) { Arm(active, NextReadOfFile(active)); }},
+      {.kind = FaultKind::kFlipRead,
+       .name = "flip-read",
+       .help = "Likewise, but the read has a flipped bit.",
+       .lasts = true,
+       .amount = {"file", 0, 3, DrawBetween<0, 3>},
+       .corrupts_files = true,
+       .begin =
+           [](ActiveFault& active) {
+             DiskFault fault = NextReadOfFile(active);
+             fault.wrong_bit = Random(static_cast<std::uint64_t>(active.now().ns)).Next();
+             Arm(active, fault);
            }},
       {.kind = FaultKind::kSyncError,
        .name = "sync-error",

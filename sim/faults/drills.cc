@@ -27,10 +27,14 @@ bool HasMemberFiles(const SimNode& node) {
 
 void RecoverCopy(ActiveFault& active) {
   const Targets& targets = active.targets;
-  if (HasMemberFiles(active.node()) &&
-      RunRecoveryDrill(IdentityOf(active), active.node().disk(), targets.plan, targets.judge,
-                       RandomOf(active))) {
+  if (!HasMemberFiles(active.node())) {
+    return;
+  }
+  if (std::optional<Successor> recovered =
+          RunRecoveryDrill(IdentityOf(active), active.node().disk(), targets.plan, targets.judge,
+                           RandomOf(active))) {
     targets.probes.Count(Probe::kRecovered);
+    targets.procedures.StartSuccessor(*std::move(recovered), active.fault.to);
   }
 }
 
@@ -41,9 +45,13 @@ void BackUpAndRestore(ActiveFault& active) {
   }
   const std::optional<std::string> snapshot = RunBackupDrill(
       IdentityOf(active), active.node().disk(), targets.judge, RandomOf(active).Child(0));
-  if (snapshot && RunRestoreDrill(*snapshot, Revision(), targets.plan, targets.judge,
-                                  RandomOf(active).Child(1))) {
+  if (!snapshot) {
+    return;
+  }
+  if (std::optional<Successor> restored = RunRestoreDrill(
+          *snapshot, Revision(), targets.plan, targets.judge, RandomOf(active).Child(1))) {
     targets.probes.Count(Probe::kRestored);
+    targets.procedures.StartSuccessor(*std::move(restored), active.fault.to);
   }
 }
 
@@ -74,15 +82,20 @@ void RotateBackups(ActiveFault& active) {
   active.targets.probes.Count(Probe::kBackupsRotated);
 }
 
+void BeginProcedure(ActiveFault& active) { active.targets.procedures.BeginStep(active.fault); }
+
 FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool has_node,
                   const char* amount, void (*begin)(ActiveFault&)) {
-  return {.kind = kind,
-          .name = name,
-          .help = help,
-          .node = has_node,
-          .amount = {amount, 1, kMany, DrawBetween<1, 1'000'000>},
-          .is_drill = true,
-          .begin = begin};
+  return {
+      .kind = kind,
+      .name = name,
+      .help = help,
+      .node = has_node,
+      .to = kind == FaultKind::kRecover || kind == FaultKind::kRestore,
+      .amount = {amount, 1, kMany, DrawBetween<1, 1'000'000>},
+      .only_in_scenarios = kind == FaultKind::kVolumeAccidents || kind == FaultKind::kSwitchover,
+      .is_drill = true,
+      .begin = begin};
 }
 
 }  // namespace
@@ -91,11 +104,13 @@ std::vector<FaultRow> DrillFaults() {
   return {
       // Plans of format 1 call this amount "change".
       DrillRow(FaultKind::kRecover, "recover",
-               "`lockstepctl recover` on a copy of the node's files, also with flipped bits.", true,
-               "change", RecoverCopy),
+               "`lockstepctl recover` on a copy of the node's files, also with flipped bits. The "
+               "result starts as cluster `to`.",
+               true, "change", RecoverCopy),
       DrillRow(FaultKind::kRestore, "restore",
-               "a snapshot of the node's state is restored, with random options.", true, "variant",
-               BackUpAndRestore),
+               "a snapshot of the node's state is restored, with random options. The result starts "
+               "as cluster `to`.",
+               true, "variant", BackUpAndRestore),
       DrillRow(FaultKind::kReplaceMember, "replace-member-directory",
                "`member/` is deleted, restored by `etcdutl` or put back, and `wal-dir` is changed, "
                "lost or moved, also during a start.",
@@ -111,24 +126,17 @@ std::vector<FaultRow> DrillFaults() {
                "two members write scheduled backups to one directory, with interruptions, "
                "corruption and wrong clocks; and a nearly full disk is emptied beside a reader.",
                false, "variant", RotateBackups),
+      DrillRow(FaultKind::kVolumeAccidents, "volume-accidents",
+               "runs the plan of a seed that has `deploy`, in a world of its own.", false,
+               "variant", BeginProcedure),
       DrillRow(
-          FaultKind::kVolumeAccidents, "volume-accidents",
-          "an operator copies, loses, corrupts and restores volumes of a cluster with the Helm "
-          "chart's flags or etcd's, and changes its size.",
-          false, "variant",
-          [](ActiveFault& active) {
-            RunVolumeDrill(active.targets.plan, RandomOf(active), active.targets.probes);
-          }),
-      DrillRow(FaultKind::kAnonymousReplay, "anonymous-replay",
-               "a client without credentials calls the members of a cluster with authentication "
-               "while they replay their logs.",
-               false, "variant", [](ActiveFault& active) { RunReplayDrill(RandomOf(active)); }),
-      DrillRow(
-          FaultKind::kSwitchover, "switchover",
-          "a standby follows etcd or Lockstep, takes over and hands back, or is promoted, while "
-          "both clusters and their operator fail.",
-          false, "variant",
-          [](ActiveFault& active) { RunSwitchoverDrill(active.targets.plan, RandomOf(active)); }),
+          FaultKind::kAnonymousReplay, "anonymous-replay",
+          "a client without credentials calls the members of a further cluster with authentication "
+          "while they replay their logs.",
+          false, "variant", BeginProcedure),
+      DrillRow(FaultKind::kSwitchover, "switchover",
+               "runs the plan of a seed that has `standby-switchover`, in a world of its own.",
+               false, "variant", BeginProcedure),
   };
 }
 

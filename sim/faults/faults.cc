@@ -18,7 +18,7 @@ namespace {
 std::vector<FaultRow> AllRows() {
   std::vector<FaultRow> rows;
   for (const auto subject : {ProcessFaults, NetworkFaults, ClockFaults, DiskFaults, ClientFaults,
-                             OperatorFaults, DrillFaults}) {
+                             OperatorFaults, DrillFaults, ProcedureSteps}) {
     const std::vector<FaultRow> more = subject();
     rows.insert(rows.end(), more.begin(), more.end());
   }
@@ -71,6 +71,12 @@ std::string DescribeRequests(const RequestTrigger& trigger) {
 std::string Describe(const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
   std::string text = row.name;
+  if (fault.cluster != 1) {
+    absl::StrAppend(&text, " cluster=", fault.cluster);
+  }
+  if (fault.to != 0) {
+    absl::StrAppend(&text, " to=", fault.to);
+  }
   if (row.node) {
     text += " node=" + (fault.node == kCurrentLeader  ? "leader"
                         : fault.node == kCalledMember ? "called"
@@ -100,6 +106,10 @@ std::string Describe(const Fault& fault) {
                     request->after ? std::string(" after=") + RowOf(*request->after).name : "");
   }
   return text;
+}
+
+bool SuitsDeployedCluster(const FaultRow& row) {
+  return !row.corrupts_files && !row.is_beyond_model && !row.only_in_scenarios && !row.is_drill;
 }
 
 bool MayLoseFiles(const Plan& plan) {

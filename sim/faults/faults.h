@@ -32,6 +32,7 @@ struct FaultRow {
   bool client = false;
   bool peer = false;
   bool group = false;
+  bool to = false;
   bool lasts = false;
   bool may_omit_duration = false;  // `for` defaults to 0
   struct Amount {
@@ -55,8 +56,11 @@ struct FaultRow {
 
   // The fault is generated only together with others (sim/plan/generate), never on its own schedule.
   bool only_in_scenarios = false;
-  // The fault runs a test on a private machine (sim/drills), and costs as much as many node starts.
+  // The fault runs a test on a copy of a disk (sim/drills), and costs as much as many node starts.
   bool is_drill = false;
+  // The procedure of which this is a step (sim/world/procedures).
+  enum class Step : std::uint8_t { kNone, kOfStandby, kOfVolumes };
+  Step step = Step::kNone;
 
   // ---- Behavior
 
@@ -87,6 +91,7 @@ std::vector<FaultRow> DiskFaults();
 std::vector<FaultRow> ClientFaults();
 std::vector<FaultRow> OperatorFaults();
 std::vector<FaultRow> DrillFaults();
+std::vector<FaultRow> ProcedureSteps();
 
 // Return the rows for all plans, and those for an external program, in the order of FaultKind.
 const std::vector<FaultRow>& FaultRows();
@@ -104,6 +109,9 @@ std::string Describe(const Fault& fault);
 bool MayLoseFiles(const Plan& plan);
 // Whether a node may stop after the faults have ended: it may find corruption, or learn of its removal, at any time.
 bool MayStopMember(const Plan& plan);
+
+// Whether the kind may hit a cluster with Settings::is_deployed, whose procedure alone changes its files and members.
+bool SuitsDeployedCluster(const FaultRow& row);
 
 // Whether a fault of this kind may have Fault::lasts == kForever.
 bool MayLast(FaultKind kind);

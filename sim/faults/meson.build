@@ -7,6 +7,7 @@ sim_src += files(
   'nemesis.cc',
   'network.cc',
   'operators.cc',
+  'procedures.cc',
   'processes.cc',
   'program.cc',
 )

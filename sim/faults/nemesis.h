@@ -34,6 +34,7 @@ namespace lockstep::sim {
 // Returns the machine of the running leader with the highest term, or 0 if there is none.
 NodeId LeaderOf(const Nodes& nodes);
 
+class ProcedureRunner;
 class Program;
 class Users;
 
@@ -46,6 +47,7 @@ struct Targets {
   Users& users;      // run multi-request workloads
   Program& program;  // makes the calls of an external program
   Operator& operators;
+  ProcedureRunner& procedures;
   const Judge& judge;
   Scheduler& scheduler;
   ProbeCounts& probes;
@@ -160,6 +162,8 @@ class Triggers : public NodeListener {
 
   // REQUIRES: the fault has a trigger.
   void Arm(const Fault& fault) { armed_.push_back({fault, probes_.Of(*fault.trigger)}); }
+
+  void Disarm() { armed_.clear(); }
 
   // Removes and returns the faults whose probes have fired since Arm(). Must be called after each event.
   std::vector<Fault> TakeDue();

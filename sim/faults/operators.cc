@@ -3,9 +3,12 @@
 #include <cstdint>
 #include <string>
 
-#include "sim/drills/deployment.h"
+#include "core/kv/command/requests.h"
+#include "sim/check/checker.h"
+#include "sim/drills/lone_machine.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
+#include "sim/machine/node_services.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
@@ -22,22 +25,32 @@ void RunStandalone(ActiveFault& active) {
     return;
   }
   const Plan& plan = active.targets.plan;
-  Settings settings = DeploymentSettings(1, 1);
+  Settings settings = DeployedSettings(1, 1);
   settings.application = plan.settings.application;
   settings.page_bytes = plan.settings.page_bytes;
   settings.sector_bytes = plan.settings.sector_bytes;
   settings.node_tasks = 0;
-  Deployment cluster(settings, Random(plan.seed).Child(node.id().value));
-  cluster.Note("run node ", node.id().value, " alone");
+  LoneMachine machine(settings, Random(plan.seed).Child(node.id().value));
+  SimNode& alone = machine.node();
   server::Settings flags = node.flags();
   std::erase_if(flags.members, [&node](const auto& each) { return each.first != node.id(); });
-  const SimNode& alone = cluster.StartOn(node.disk(), flags);
-  cluster.AwaitLeadership("drill-setup", alone);
-  for (std::uint64_t i = 0; i < active.Count(); ++i) {
+  flags.core = ReplicaConfigOf(settings, node.id());
+  alone.Deploy(std::move(flags));
+  alone.Start();
+  bool is_done = machine.Run(Seconds(10), [&alone] {
+    return alone.running() && alone.replica().machine().applied_index() != Index();
+  });
+  for (std::uint64_t i = 0; is_done && i < active.Count(); ++i) {
     // These are the clients' keys, so that a response from this data is detected.
-    if (cluster.PutAsMember(alone, "k" + std::to_string(i % 10), "old") == Revision()) {
-      cluster.Fail("drill-setup", "a put failed, but nothing is faulty");
-    }
+    alone.services().context().dispatcher->Submit(
+        kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")},
+        kv::Credentials::Member(), Instant::Never(),
+        [](const server::ReplyResult&, const auto&) {});
+    is_done = machine.Run(Seconds(1),
+                          [&] { return alone.replica().machine().revision().value == i + 2; });
+  }
+  if (!is_done) {
+    Fail("drill-setup", node, "made no progress as a single-node cluster, but nothing is faulty");
   }
   node.AdoptStandaloneRun(alone.disk(), alone.replica().machine().revision());
 }

@@ -1,6 +1,7 @@
 #include "sim/machine/driver.h"
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <memory>
 #include <string>
@@ -412,8 +413,13 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
       machine_.disk.CutPowerAt(std::exchange(machine_.cut_in_state_write, 0));
     }
   }
+  const Counters counters = machine_.disk.counters();
   const std::uint64_t before = TransferredBytes(machine_.disk);
   absl::StatusOr<storage::StateResult> result = storage::Do(job, files_);
+  constexpr std::array<const char*, std::variant_size_v<storage::StateJob>> kJobs = {
+      "a write to state.db",   "the end of a snapshot",     "a read of a snapshot chunk",
+      "a step of maintenance", "a step of defragmentation", "a job of the spilled log"};
+  ReportDiskJob(kJobs.at(job.index()), counters);
   if (!Succeeded(result.status(), write != nullptr ? "saving to state.db" : "reading state.db")) {
     if (write != nullptr) {
       listeners_.Notify(&NodeListener::StateNotStored);
@@ -441,6 +447,12 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
       [this, done = std::make_shared<storage::StateResult>(*std::move(result))] {
         Deliver(std::move(*done));
       });
+}
+
+void SimDriver::ReportDiskJob(const char* job, const Counters& before) {
+  const Counters& now = machine_.disk.counters();
+  listeners_.Notify(&NodeListener::DiskJobDone, job, now.bytes_read - before.bytes_read,
+                    now.bytes_written - before.bytes_written);
 }
 
 const StateWrite* SimDriver::storing_state() const {
@@ -476,8 +488,10 @@ void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
   if (machine_.must_stop()) {
     return;
   }
+  const Counters counters = machine_.disk.counters();
   const std::uint64_t before = TransferredBytes(machine_.disk);
   absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(wanted), files_, loader);
+  ReportDiskJob("a load of values", counters);
   if (!Succeeded(loaded.status(), "loading values")) {
     return;
   }

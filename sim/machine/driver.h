@@ -90,6 +90,7 @@ class SimDriver final : public server::ReplicaLoop {
   void WriteLogGroup();
   void QueueStateJob(storage::StateJob job) override;
   void BeginStateJob();
+  void ReportDiskJob(const char* job, const Counters& before);
   // `summary` is state.db's metadata after the job, or nullopt if the job changes no data.
   void DoStateJob(const std::optional<kv::Summary>& summary);
   void LoadValues(std::vector<ValuesWanted> wanted) override;

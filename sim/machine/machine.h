@@ -186,9 +186,8 @@ class Machine {
   CrashPoint crash_point = CrashPoint::kNone;
   // The power fails at this change of the disk, counted from the next write to state.db. 0: never.
   std::uint64_t cut_in_state_write = 0;
-  // If set, it wraps the transport through which a standby reaches the other cluster.
-  using RemoteTransport = std::shared_ptr<net::StreamingTransport>;
-  std::function<RemoteTransport(RemoteTransport, net::Environment*)> wrap_remote;
+  // If set, it returns the transport through which a standby reaches the other cluster.
+  std::function<std::shared_ptr<net::StreamingTransport>(Process&)> remote_transport;
 
  private:
   const Random process_random_;

@@ -83,6 +83,10 @@ void SimNode::Crash() {
 }
 
 void SimNode::Kill() {
+  is_kept_down_ = true;
+  if (std::exchange(is_stopping_, false)) {
+    world_.fault_free.EndDisturbance(now());
+  }
   if (has_process()) {
     world_.fault_free.Disturbed(now());
     Notify(&NodeListener::Stops, false);

@@ -64,10 +64,10 @@ class SimNode final : private Machine::Owner {
   void EndProcess();
   // Cuts the power or, at random, only kills the process.
   void Crash();
-  // kill -9. The disk can be used afterwards.
+  // kill -9. The disk can be used afterwards. No start is due until Deploy().
   void Kill();
-  // Replaces the plan's flags, and moves the machine to the addresses in `flags`. From now on the caller decides whether
-  // a failed start is correct. REQUIRES: !has_process().
+  // Sets the flags of the next start, and moves the machine to their addresses.
+  // REQUIRES: Settings::is_deployed, and !has_process().
   void Deploy(server::Settings flags);
   // Simulates SIGTERM: the process transfers leadership and drains, for at most `timeout`. Crash() is then due. Does
   // nothing if the process is paused or has no replica.
@@ -92,7 +92,9 @@ class SimNode final : private Machine::Owner {
   // Whether the node should be running: it is an initial member or has joined, and is not given up.
   bool is_in_service() const { return joined_ && !given_up(); }
   // Whether Start() is due.
-  bool may_start() const { return joined_ && !has_process() && !is_permanently_down(); }
+  bool may_start() const {
+    return joined_ && !is_kept_down_ && !has_process() && !is_permanently_down();
+  }
   // Whether the node has ever opened its files.
   bool has_started() const { return has_started_; }
   // Whether the machine is joining the cluster or repairing itself, and has no new node ID yet.
@@ -158,7 +160,7 @@ class SimNode final : private Machine::Owner {
   // REQUIRES: running(), and the setting `repair`.
   void DiscardData(const std::string& why);
   // Whether the node's history is not the one that the Judge models: it uses a member's ID without being that member,
-  // or a drill has forked its cluster.
+  // or a procedure has forked its cluster.
   bool has_foreign_identity() const { return has_foreign_identity_; }
   void SetForeignIdentity(bool is_foreign);
   // Corrupts the data that the next start loads into memory, by adding a key. Does nothing to an unwritten store.
@@ -194,7 +196,7 @@ class SimNode final : private Machine::Owner {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && number().value % 2 == 0);
   }
   bool is_permanently_down() const {
-    return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax;
+    return !is_deployed_ && (refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax);
   }
   void Launch(bool cut);
   server::StartFailure Failed(const server::StartFailure& failure);
@@ -237,7 +239,8 @@ class SimNode final : private Machine::Owner {
   bool is_stopping_ = false;
   bool exits_voluntarily_ = false;
   server::StartFailure last_exit_{.code = server::ExitCode::kOk};
-  bool is_deployed_ = false;
+  const bool is_deployed_ = settings_.is_deployed;
+  bool is_kept_down_ = is_deployed_;
   bool loads_rows_first_ = false;
   bool has_started_ = false;
   bool joined_ = false;

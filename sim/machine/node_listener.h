@@ -152,6 +152,10 @@ class NodeListener {
   virtual void StateStored(const SimNode&, const StateWork&, const PartOutcome& /*outcome*/) {}
   virtual void StateNotStored(const SimNode&) {}
 
+  // A load of values or a background job has run, and has transferred this many bytes.
+  virtual void DiskJobDone(const SimNode&, const char* /*job*/, std::uint64_t /*read*/,
+                           std::uint64_t /*written*/) {}
+
   // The replica is about to be notified that a step of maintenance is complete.
   virtual void Maintained(const SimNode&) {}
 

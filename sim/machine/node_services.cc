@@ -141,11 +141,11 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .pin_value_files = [this] { return driver_.PinValueFiles(); },
                .remote_access =
                    [this](const std::vector<std::string>&, bool) {
-                     auto transport = std::make_shared<SimTransport>(
-                         machine_.world.calls, process_, Caller{.machine = machine_.number});
-                     return server::RemoteAccess{machine_.wrap_remote
-                                                     ? machine_.wrap_remote(transport, &process_)
-                                                     : transport};
+                     return server::RemoteAccess{
+                         machine_.remote_transport
+                             ? machine_.remote_transport(process_)
+                             : std::make_shared<SimTransport>(machine_.world.calls, process_,
+                                                              Caller{.machine = machine_.number})};
                    },
                .accepts_connections =
                    [this](const std::string& address, Duration timeout) {

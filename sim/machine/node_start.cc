@@ -248,7 +248,8 @@ void SimNode::Deploy(server::Settings flags) {
   machine_.addresses = {flags.peer_address(), flags.client_address()};
   machine_.flags = std::move(flags);
   last_exit_ = {.code = server::ExitCode::kOk};
-  joined_ = is_deployed_ = true;
+  joined_ = true;
+  is_kept_down_ = false;
 }
 
 void SimNode::MovePeerPort() {

@@ -49,7 +49,8 @@ std::optional<SimTime> RpcNetwork::Arrival(const Connection& connection, bool to
   const NodeId from = to_server ? caller.machine : connection->server;
   const NodeId to = to_server ? connection->server : caller.machine;
   SimTime& last = to_server ? connection->last_to_server : connection->last_to_client;
-  for (int losses = 0; losses < kTransmissionsMax; ++losses) {
+  const bool is_cut = caller.is_cut != nullptr && caller.is_cut(to_server);
+  for (int losses = 0; !is_cut && losses < kTransmissionsMax; ++losses) {
     const std::optional<Duration> transit = caller.client.has_value()
                                                 ? network_.ClientTransit(*caller.client)
                                                 : network_.CallTransit(from, to, random_);

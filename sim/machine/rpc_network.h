@@ -51,7 +51,8 @@ struct Caller {
   std::function<void(CallStage)> on_stage = nullptr;  // for the trace
   // With `is_stalled`: the messages of its streams stay in the port's memory, as they do in lockstepd.
   bool keeps_messages_at_port = false;
-  SocketCall on_socket = {};  // each call has one request message
+  SocketCall on_socket = {};                             // each call has one request message
+  std::function<bool(bool to_server)> is_cut = nullptr;  // for the link from another cluster
 };
 
 struct RpcConnection;

@@ -92,9 +92,35 @@ enum class FaultKind : std::uint8_t {
   kClientWallClockStep,
   kGarbagePage,
   kSwitchover,
+  kFailRead,
+  kFlipRead,
+
+  // The steps of an operator's procedures (sim/world/procedures).
+  kStartCluster,
+  kReplaceCluster,
+  kSeparate,
+  kClosePorts,
+  kEtcdAlarm,
+  kStandbyFollow,
+  kStandbyCompare,
+  kStandbySwitchover,
+  kStandbyUndo,
+  kStandbyPromote,
+  kStandbyReplay,
+  kStandbyStopReplay,
+  kDeploy,
+  kSaveVolumes,
+  kGrow,
+  kShrink,
+  kStartCopies,
+  kLoseVolumes,
+  kRevertVolumes,
+  kCorruptVolumes,
+  kRestoreVolume,
+  kMixHistories,
 
   // Only for an external program (sim/plan/recording.h).
-  kLoseResponse = 86,
+  kLoseResponse = 112,
   kLoseRequest,
   kDelayRequest,
   kBreakWatch,
@@ -155,6 +181,9 @@ struct Fault {
   bool targets_trigger_node = false;
   // If set, the fault begins just before this request, counted from `at`.
   std::optional<RequestTrigger> request = {};
+  std::uint16_t cluster = 1;
+  std::uint16_t to =
+      0;  // the cluster that a restore or recovery creates; 0: one that no other line names
 
   friend bool operator==(const Fault&, const Fault&) = default;
 };

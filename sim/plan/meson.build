@@ -8,6 +8,7 @@ sim_cold_src += files(
   'generate/focus.cc',
   'generate/membership.cc',
   'generate/operations.cc',
+  'generate/procedures.cc',
   'generate/program.cc',
   'generate/saturated.cc',
   'generate/scenarios.cc',

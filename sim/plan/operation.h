@@ -80,6 +80,7 @@ struct PlannedOperation {
   // Used by kApplication: the name of the action, and the seed of its random choices.
   std::string name{};
   std::uint64_t variant = 0;
+  std::uint16_t cluster = 1;
 
   friend bool operator==(const PlannedOperation&, const PlannedOperation&) = default;
 };

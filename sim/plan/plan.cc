@@ -211,6 +211,49 @@ bool HasAction(const Plan& plan, ClientAction action) {
          plan.operations.end();
 }
 
+Settings DeployedSettings(std::size_t members, std::size_t machines) {
+  Settings settings = ProgramSettings();
+  settings.serves_program = false;
+  settings.is_deployed = true;
+  settings.nodes = static_cast<std::int64_t>(machines);
+  settings.spares = static_cast<std::int64_t>(machines - members);
+  settings.bootstrap = kBootstrapStatic;     // the procedure replaces the flags
+  settings.heartbeat_interval_us = 250'000;  // fewer events
+  settings.delay_min_us = 200;
+  settings.delay_spread_us = 2'000;
+  settings.disk_spread_us = 500;
+  settings.duplicate_permille = 20;
+  return settings;
+}
+
+Plan PlanOfCluster(const Plan& plan, std::uint16_t cluster, const Settings& settings,
+                   SimTime since) {
+  Plan own{.seed = cluster == 1 ? plan.seed : Random(plan.seed).Child(cluster).Next(),
+           .settings = settings,
+           .clocks = settings.is_deployed ? std::vector<ClockError>() : plan.clocks,
+           .parameters = plan.parameters};
+  own.clocks.resize(static_cast<std::size_t>(settings.nodes));
+  // The recorded operations of each cluster have keys of their own, so that its history begins with absent keys.
+  const auto first_key = static_cast<std::uint64_t>(plan.settings.keys) * (cluster - 1U);
+  own.settings.keys = plan.settings.keys * cluster;
+  own.settings.clients = plan.settings.clients;
+  own.settings.fault_phase_us = plan.settings.fault_phase_us;
+  for (Fault fault : plan.faults) {
+    fault.group &= (std::uint64_t{1} << own.clocks.size()) - 1;
+    if (fault.cluster == cluster && fault.at >= since &&
+        std::max(fault.node, fault.peer) <= own.clocks.size()) {
+      own.faults.push_back(std::move(fault));
+    }
+  }
+  for (PlannedOperation operation : plan.operations) {
+    if (operation.cluster == cluster && operation.at >= since) {
+      std::ranges::for_each(operation.keys, [first_key](std::uint64_t& key) { key += first_key; });
+      own.operations.push_back(std::move(operation));
+    }
+  }
+  return own;
+}
+
 bool HasFault(const Plan& plan, FaultKind kind) {
   return std::ranges::any_of(plan.faults,
                              [kind](const Fault& fault) { return fault.kind == kind; });

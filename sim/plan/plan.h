@@ -34,6 +34,17 @@ inline constexpr std::int64_t kBootstrapByList = 1;  // --bootstrap-expect and -
 inline constexpr std::int64_t kBootstrapByDns = 2;   // --bootstrap-expect and --discovery-srv
 inline constexpr std::int64_t kBootstrapAsEtcd = 3;  // etcd's --initial-cluster
 
+// The values of Settings::etcd_release.
+inline constexpr std::int64_t kNoEtcd = 0;
+inline constexpr std::int64_t kEtcd3516 =
+    1;  // an alarm turns off its permission checks, and replaces other alarms
+inline constexpr std::int64_t kEtcd3536 = 2;  // an alarm only replaces other alarms
+inline constexpr std::int64_t kEtcd371 = 3;
+
+// Plans name the clusters up to this number, and up to this many machines of each but the first.
+inline constexpr std::uint16_t kNamedClustersMax = 9;
+inline constexpr std::int64_t kDeployedMachinesMax = 10;
+
 inline constexpr ReplicaConfig kCoreDefaults;
 
 // All parameters of a run besides its faults and operations. Times are in microseconds, which a plan's text represents
@@ -185,21 +196,31 @@ struct Settings {
   // A client skips an operation while it has this many queued, and a script while it has this many running.
   std::int64_t client_queue_max = kMany;
 
-  std::int64_t forward_permille = 0;  // share of commands sent to any member for forwarding
+  std::int64_t forward_permille = 0;       // share of commands sent to any member for forwarding
+  std::int64_t history_etcd_permille = 0;  // share of recorded operations that use etcd's API
 
   // 0 or 1: reads that depend on clocks are checked even if the clocks exceed the drift bound.
   std::int64_t trust_clocks = 0;
+
+  // How cluster 1 looks to cluster 2 (sim/world/procedures/remote_cluster.h).
+  std::int64_t etcd_release = kNoEtcd;
+  std::int64_t remote_watch_delay_us = 0;
 
   // Provides the plan's application actions and the nodes' state machine. May be null. Must outlive the plan.
   const Application* application = nullptr;
   // The only client is an external program, and the plan has a recording in place of operations.
   bool serves_program = false;
+  // The machines start when a procedure says so, with its flags. It also decides whether a failed start is correct.
+  bool is_deployed = false;
 
   friend bool operator==(const Settings&, const Settings&) = default;
 };
 
 // Returns the defaults for an external program: the timeouts of lockstepd, with a fast network and fast disks.
 Settings ProgramSettings();
+
+// Returns lockstepd's defaults, for `machines` machines of which the first `members` begin the cluster.
+Settings DeployedSettings(std::size_t members, std::size_t machines);
 
 // A field of Settings, by name.
 struct SettingField {
@@ -286,6 +307,10 @@ inline std::uint64_t InitialMemberCount(const Settings& settings) {
 std::size_t Minority(const Settings& settings);
 
 raft::Membership InitialMembership(const Settings& settings);
+
+// Returns the lines of `plan` for one of its clusters, from `since` on, as the plan of a cluster with `settings`.
+Plan PlanOfCluster(const Plan& plan, std::uint16_t cluster, const Settings& settings,
+                   SimTime since);
 
 bool HasFault(const Plan& plan, FaultKind kind);
 bool HasAction(const Plan& plan, ClientAction action);

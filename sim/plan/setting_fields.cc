@@ -301,9 +301,20 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::client_queue_max, 1, kMany},
       {"forward_permille", "Commands that go to any member, which forwards them.",
        &Settings::forward_permille, 0, 1000},
+      {"history_etcd_permille",
+       "Operations of the history that use etcd's API. They have no session, and only reads are "
+       "repeated.",
+       &Settings::history_etcd_permille, 0, 1000},
       {"trust_clocks",
        "1: reads that depend on clocks are checked even if the clocks exceed their bound.",
        &Settings::trust_clocks, 0, 1},
+      {"etcd_release",
+       "To cluster 2, cluster 1 looks like 0: Lockstep; 1: etcd 3.5.16; 2: etcd 3.5.36; 3: etcd "
+       "3.7.1.",
+       &Settings::etcd_release, kNoEtcd, kEtcd371},
+      {"remote_watch_delay_us",
+       "The responses of a watch take this much longer from one cluster to the other.",
+       &Settings::remote_watch_delay_us, 0, 1'000'000},
   };
   return fields;
 }

@@ -80,6 +80,9 @@ Json EvidenceJson(const Evidence& evidence) {
 
 std::string JsonLine(const Event& event) {
   Json json = {{"t", event.at.ns}, {"kind", Name(event.kind)}};
+  if (event.cluster != 1) {
+    json["cluster"] = event.cluster;
+  }
   if (!event.what.empty()) {
     json["what"] = event.what;
   }
@@ -130,6 +133,25 @@ void TextLines::Hear(const Event& event) {
   const std::string text = absl::StrReplaceAll(event.text, {{"\n", "\n                "}});
   std::fprintf(out_, "%s  %-4s %s\n", FormatTime(event.at).c_str(), Who(event).c_str(),
                text.c_str());
+}
+
+void RequestFilter::Hear(const Event& event) {
+  const bool is_of_request = (event.kind >= Kind::kRequest && event.kind <= Kind::kReply) ||
+                             (event.kind == Kind::kLost && event.client.has_value());
+  if (is_of_request && event.number == request_) {
+    has_seen_request_ = true;
+    out_->Hear(event);
+    if (event.kind == Kind::kRequest) {
+      members_[event.cluster] = event.node;
+    } else if (event.kind == Kind::kReply) {
+      members_.erase(event.cluster);
+    }
+  } else if (const auto member = members_.find(event.cluster);
+             member != members_.end() && !is_of_request &&
+             (event.kind >= Kind::kExecute ||
+              (event.node == member->second && !event.client.has_value()))) {
+    out_->Hear(event);
+  }
 }
 
 void JsonLines::Hear(const Event& event) { std::fprintf(out_, "%s\n", JsonLine(event).c_str()); }

@@ -3,7 +3,9 @@
 #ifndef LOCKSTEP_SIM_REPORT_LINES_H_
 #define LOCKSTEP_SIM_REPORT_LINES_H_
 
+#include <cstdint>
 #include <cstdio>
+#include <map>
 #include <string>
 
 #include "sim/trace/event.h"
@@ -30,6 +32,22 @@ class JsonLines : public Listener {
 
  private:
   std::FILE* out_;
+};
+
+// Passes on the events of one request, and those that may explain it while it is in flight: faults, commits, and all
+// that its member does. Each cluster numbers its requests.
+class RequestFilter : public Listener {
+ public:
+  // REQUIRES: `out` outlives this.
+  RequestFilter(std::uint64_t request, Listener* out) : request_(request), out_(out) {}
+  void Hear(const Event& event) override;
+  bool has_seen_request() const { return has_seen_request_; }
+
+ private:
+  const std::uint64_t request_;
+  Listener* const out_;
+  std::map<std::uint16_t, NodeId> members_;  // by cluster, while the request is in flight
+  bool has_seen_request_ = false;
 };
 
 // The object of one event, without the end of the line.

@@ -95,6 +95,7 @@ void TraceRecorder::Record(Event event) {
   }
   RecordExecutions();
   event.at = scheduler_.now();
+  event.cluster = cluster_number_;
   event.text = EscapeBinary(event.text);
   trace_.Tell(event);
 }
@@ -112,6 +113,7 @@ void TraceRecorder::RecordExecutions() {
       event.at = scheduler_.now();
       event.text = EscapeBinary(event.text);
       event.node = MachineOf(event.node);
+      event.cluster = cluster_number_;
       trace_.Tell(event);
     }
   }
@@ -306,6 +308,16 @@ void TraceRecorder::StateStored(const SimNode& node, const StateWork& work,
 }
 
 // Records a checkpoint, or the last chunk of a snapshot, which installs it.
+void TraceRecorder::DiskJobDone(const SimNode& node, const char* job, std::uint64_t read,
+                                std::uint64_t written) {
+  if (on()) {
+    Record({.kind = Kind::kNotice,
+            .what = "disk-job",
+            .node = node.number(),
+            .text = absl::StrCat(job, " reads ", read, " and writes ", written, " bytes")});
+  }
+}
+
 void TraceRecorder::RecordStateWork(Kind kind, NodeId node, const StateWork& work,
                                     const char* verb) {
   if (!on() || !work.summary.has_value()) {
@@ -487,7 +499,6 @@ void TraceRecorder::RecordVerdict(Event verdict) {
     verdict.totals = {.events = scheduler_.popped(), .operations = *operations_};
   }
   Record(std::move(verdict));
-  has_verdict_ = true;
 }
 
 void TraceRecorder::Clean() {

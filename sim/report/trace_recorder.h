@@ -45,8 +45,13 @@ struct Attempt {
 
 class TraceRecorder : public NodeListener, public NetworkListener {
  public:
-  TraceRecorder(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
-      : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
+  TraceRecorder(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes,
+                std::uint16_t cluster_number = 1)
+      : trace_(trace),
+        scheduler_(scheduler),
+        cluster_(cluster),
+        cluster_number_(cluster_number),
+        nodes_(nodes) {}
 
   // Sets the sources of the committed data and of the verdict's counts. REQUIRES: both outlive all events.
   void SetSources(const Judge& judge, const OperationCounts& operations) {
@@ -55,7 +60,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   }
 
   // Whether Record() has an effect. Check it before formatting an event. Nothing is recorded after the verdict.
-  bool on() const { return trace_.on() && !has_verdict_; }
+  bool on() const { return trace_.on(); }
   void Record(Event event);
   std::size_t node_count() const { return nodes_.size(); }
 
@@ -77,6 +82,8 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   void LogStored(const SimNode& node, WriteId last) override;
   void StateWriteQueued(const SimNode& node, const StateWork& work) override;
   void StateStored(const SimNode& node, const StateWork& work, const PartOutcome& outcome) override;
+  void DiskJobDone(const SimNode& node, const char* job, std::uint64_t read,
+                   std::uint64_t written) override;
 
   // ---- Messages, each with a number of its own
 
@@ -138,13 +145,13 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   Trace& trace_;
   const Scheduler& scheduler_;
   const ClusterId cluster_;
+  const std::uint16_t cluster_number_;
   std::vector<Node> nodes_;            // by machine number - 1
   std::map<NodeId, NodeId> machines_;  // by node ID
   std::uint64_t calls_ = 0;
   const Judge* judge_ = nullptr;
   const OperationCounts* operations_ = nullptr;
   Index executed_;  // the last entry whose execution is recorded
-  bool has_verdict_ = false;
 };
 
 }  // namespace lockstep::sim::story

@@ -90,7 +90,7 @@ SimTime CeilToMicroseconds(SimTime time) {
   return SimTime{} + Microseconds((time.ns + 999) / 1000);
 }
 
-// The thread that calls Run() owns the world. The ports' threads reach it only through `tasks_`.
+// The thread that calls Run() owns the world.cluster(). The ports' threads reach it only through `tasks_`.
 class LiveRun {
  public:
   LiveRun(const Plan& plan, const LiveOptions& options)
@@ -139,12 +139,12 @@ class LiveRun {
     world_ = &world;
     const absl::Cleanup collect = [this] {
       CopyLog();
-      result_.requests = {world_->program().requests()};
+      result_.requests = {world_->cluster().program().requests()};
       ports_.Detach();
     };
     Replay();
     ports_.Attach(world);
-    world.program().on_shell_fault = [this](const ShellFault& fault) { Apply(fault); };
+    world.cluster().program().on_shell_fault = [this](const ShellFault& fault) { Apply(fault); };
     origin_ = world.now();
     pace_ = Stopwatch();
     CatchUp(kFaultEffectTime);
@@ -175,10 +175,10 @@ class LiveRun {
     for (const ProgramInput& input : inputs()) {
       Feed(input);
     }
-    copied_lines_ = inputs().empty() ? 0 : world_->program().log().size();
+    copied_lines_ = inputs().empty() ? 0 : world_->cluster().program().log().size();
     world_->RunUntil(std::max(world_->now(), kProgramStart));
     const bool restarts = !inputs().empty() && inputs().back().kind == ProgramInput::Kind::kRestart;
-    while (restarts && world_->Leader() == NodeId() &&
+    while (restarts && world_->cluster().Leader() == NodeId() &&
            world_->now() < inputs().back().at + Seconds(60)) {
       world_->RunUntil(world_->now() + Milliseconds(10));
     }
@@ -207,7 +207,7 @@ class LiveRun {
   }
 
   SimTime PacedTime() const { return origin_ + pace_.Elapsed(); }
-  Revision CommittedRevision() const { return world_->judge().reference().revision(); }
+  Revision CommittedRevision() const { return world_->cluster().judge().reference().revision(); }
 
   void Handle(ProgramInput input) {
     input.at = CeilToMicroseconds(std::max(world_->now(), batch_time_));
@@ -228,7 +228,7 @@ class LiveRun {
       Step();
     }
     revisions_.push_back(CommittedRevision());
-    world_->Handle(input);
+    world_->cluster().Handle(input);
   }
 
   void Step() {
@@ -283,7 +283,8 @@ class LiveRun {
       Handle({.kind = ProgramInput::Kind::kHeal});
     } else if (verb == "inject") {
       if (const std::optional<Fault> fault = ParseFault(result_.recorded, argument, &error)) {
-        if (fault->node == kCurrentLeader && !fault->request && world_->Leader() == NodeId()) {
+        if (fault->node == kCurrentLeader && !fault->request &&
+            world_->cluster().Leader() == NodeId()) {
           return respond("there is no leader at the moment");
         }
         Handle({.kind = ProgramInput::Kind::kInject, .fault = *fault});
@@ -357,7 +358,7 @@ class LiveRun {
   }
 
   void CopyLog() {
-    for (const std::vector<std::string>& log = world_->program().log();
+    for (const std::vector<std::string>& log = world_->cluster().program().log();
          copied_lines_ < log.size();) {
       Log(log[copied_lines_++]);
     }

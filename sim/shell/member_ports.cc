@@ -47,7 +47,7 @@ std::vector<server::Address> MemberPorts::addresses() const {
 
 void MemberPorts::Attach(World& world) {
   world_ = &world;
-  world.program().on_output = [this](ProgramOutput output) {
+  world.cluster().program().on_output = [this](ProgramOutput output) {
     members_[output.node.value - 1].outputs.push_back(std::move(output));
   };
 }
@@ -66,7 +66,7 @@ void MemberPorts::Detach() {
 
 void MemberPorts::NoticeStops() {
   for (std::size_t i = 0; world_ != nullptr && i < members_.size(); ++i) {
-    members_[i].is_stopping |= world_->nodes()[i]->is_stopping();
+    members_[i].is_stopping |= world_->cluster().nodes()[i]->is_stopping();
   }
 }
 
@@ -78,7 +78,7 @@ void MemberPorts::Update() {
 }
 
 void MemberPorts::Update(NodeId id, Member& member) {
-  const SimNode& node = world_->node(id);
+  const SimNode& node = world_->cluster().node(id);
   if (member.is_stopping) {  // etcd ends its remaining calls only by closing their connections
     std::erase_if(member.outputs, [](const ProgramOutput& output) {
       return output.end && output.end->code == absl::StatusCode::kUnavailable;
@@ -94,7 +94,7 @@ void MemberPorts::Update(NodeId id, Member& member) {
   if (member.front == nullptr && member.listeners.empty()) {
     Bind(member);
   }
-  if (const RpcPort* const port = world_->calls().PortAt(ClientAddressOf(id));
+  if (const RpcPort* const port = world_->cluster().calls().PortAt(ClientAddressOf(id));
       member.front == nullptr && port != nullptr) {
     Open(id, member, *port);
   }
@@ -115,12 +115,12 @@ void MemberPorts::Open(NodeId id, Member& member, const RpcPort& port) {
     callbacks_.post(
         [this, input = std::move(input)]() mutable { callbacks_.handle(std::move(input)); });
   };
-  member.restart_count = world_->node(id).restart_count();
+  member.restart_count = world_->cluster().node(id).restart_count();
   member.is_stopping = false;
   member.front = std::make_unique<Front>(std::exchange(member.listeners, {}), port.methods(),
                                          Front::Options{id, &last_call_, &last_connection_, submit,
                                                         [this, id] { return Sample(id); }});
-  world_->node(id).machine().services().ExportTo(&member.front->metrics());
+  world_->cluster().node(id).machine().services().ExportTo(&member.front->metrics());
 }
 
 void MemberPorts::Close(Member& member) {
@@ -184,7 +184,7 @@ server::NodeSample MemberPorts::Sample(NodeId id) {
   const auto promise = std::make_shared<std::promise<server::NodeSample>>();
   std::future<server::NodeSample> sample = promise->get_future();
   callbacks_.post([this, id, promise] {
-    if (const SimNode& node = world_->node(id); node.running() && !node.paused()) {
+    if (const SimNode& node = world_->cluster().node(id); node.running() && !node.paused()) {
       const server::ServiceContext& context = node.services().context();
       const Status status = node.replica().GetStatus(node.LocalTime());
       promise->set_value({.status = status,

@@ -49,8 +49,8 @@ LiveResult Conclude(const fs::path& journal, const std::string& verdict) {
                     .data = verdict});
   const auto drive = [&result](World& world) {
     const absl::Cleanup collect = [&] {
-      result.log = world.program().log();
-      result.requests = {world.program().requests()};
+      result.log = world.cluster().program().log();
+      result.requests = {world.cluster().program().requests()};
     };
     world.Run();
   };

@@ -60,7 +60,9 @@ const KindRow& RowOfKind(Kind kind) {
 const char* Name(Kind kind) { return RowOfKind(kind).name; }
 const char* NumberName(Kind kind) { return RowOfKind(kind).number_name; }
 
-std::string Who(const Event& event) {
+namespace {
+
+std::string LaneOf(const Event& event) {
   switch (event.kind) {
     case Kind::kInvoke:
     case Kind::kReturn:
@@ -85,6 +87,12 @@ std::string Who(const Event& event) {
     default:
       return "n" + std::to_string(event.node.value);
   }
+}
+
+}  // namespace
+
+std::string Who(const Event& event) {
+  return (event.cluster == 1 ? "" : std::to_string(event.cluster) + ":") + LaneOf(event);
 }
 
 }  // namespace lockstep::sim::story

@@ -113,6 +113,7 @@ struct Totals {
 
 struct Event {
   SimTime at{};
+  std::uint16_t cluster = 1;
   Kind kind = Kind::kState;
   std::string what{};
   NodeId node{};
@@ -133,7 +134,7 @@ struct Event {
   std::string text{};  // for people: what a line of the trace says
 };
 
-// In whose lane: "n2", "c0", "OPS" (operators), "DATA", "FAULT", "END".
+// In whose lane: "n2", "c0", "OPS" (operators), "DATA", "FAULT", "END". Those of cluster 2 begin with "2:".
 std::string Who(const Event& event);
 
 // Hears of every event, in the order in which they happen.

@@ -54,20 +54,26 @@ class Trace {
   explicit Trace(std::vector<story::Listener*> listeners = {}) : listeners_(std::move(listeners)) {}
 
   void Add(std::uint64_t word) { fingerprint_.Add(word); }
+  // What follows does not enter fingerprint(), because it does not happen in every build.
+  void FreezeFingerprint() { frozen_ = fingerprint(); }
 
-  // Whether anybody listens. Ask before making an event: making text costs more than simulating.
+  // Whether anybody listens, which ends with the verdict. Ask before making an event: making text costs more than simulating.
   bool on() const { return !listeners_.empty(); }
   void Tell(const story::Event& event) {
     for (story::Listener* listener : listeners_) {
       listener->Hear(event);
     }
+    if (event.kind == story::Kind::kVerdict) {
+      listeners_.clear();
+    }
   }
 
-  const Fingerprint& fingerprint() const { return fingerprint_; }
+  const Fingerprint& fingerprint() const { return frozen_.has_value() ? *frozen_ : fingerprint_; }
 
  private:
   std::vector<story::Listener*> listeners_;
   Fingerprint fingerprint_;
+  std::optional<Fingerprint> frozen_;
 };
 
 // As seconds with six decimals.

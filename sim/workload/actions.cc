@@ -48,6 +48,9 @@ std::string Describe(const PlannedOperation& operation) {
   }
   std::string text = "client=" + std::to_string(operation.client) + " " +
                      RowOf(operation.action).name + " keys=" + absl::StrJoin(operation.keys, ",");
+  if (operation.cluster != 1) {
+    text += " cluster=" + std::to_string(operation.cluster);
+  }
   if (operation.consistency != Consistency::kLinearizable) {
     text += std::string(" consistency=") + Name(operation.consistency);
   }

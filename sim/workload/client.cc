@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <variant>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"
 #include "net/kv_codec.h"
@@ -10,6 +12,7 @@
 #include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
 #include "sim/machine/network.h"
+#include "sim/workload/etcd_form.h"
 
 namespace lockstep::sim {
 namespace {
@@ -217,7 +220,20 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
     }
   };
   kv::TransactionResult result;
-  if (const auto* read = std::get_if<Read>(&generated)) {
+  const bool uses_etcd = user.random.Child(0).Chance(
+      static_cast<std::uint64_t>(settings().history_etcd_permille), 1000);
+  if (const std::optional<StoreCall> call = uses_etcd ? ToEtcdCall(generated) : std::nullopt) {
+    const std::optional<std::string> response =
+        Send(client, task,
+             {.method = call->method,
+              .request = *call->request,
+              .to_any_member = true,
+              .is_repeatable = !RowOf(operation.action).writes});
+    if (!response.has_value()) {
+      return false;
+    }
+    result = ResultOfEtcdCall(*call, *response);
+  } else if (const auto* read = std::get_if<Read>(&generated)) {
     v1::GetRequest request = net::EncodeRead(*read);
     const std::optional<std::string> response = Send(
         client, task,
@@ -435,6 +451,9 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
         world_.probes.Count(Probe::kReplyTooLarge);
       } else if (settings().own_limits == 3) {
         world_.probes.Count(Probe::kRequestBeyondLimits);
+      } else if (absl::StrContains(absl::AsciiStrToLower(error.text), "corrupt") &&
+                 world_.judge.reference().HasHadCorruptAlarm()) {
+        world_.probes.Count(Probe::kRefusedByAlarm);
       } else if (task.operation != nullptr &&
                  task.call == 0) {  // a recorded operation, or its session
         throw Violation("refusal-reason",

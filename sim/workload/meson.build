@@ -2,6 +2,7 @@ sim_cold_src += files(
   'actions.cc',
   'api.cc',
   'client.cc',
+  'etcd_form.cc',
   'keys.cc',
   'member_client.cc',
   'operator.cc',

@@ -28,7 +28,7 @@ class Operator final : public NodeListener {
  public:
   // REQUIRES: all referenced objects outlive this.
   Operator(const UserWorld& world, FaultFreePeriod& fault_free, const Random& random);
-  ~Operator() override { process_.Kill(); }
+  ~Operator() override { Stop(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
 
@@ -45,6 +45,8 @@ class Operator final : public NodeListener {
   void Heal();
   // Sets the priority of one member back to 0, unless a task is in progress. REQUIRES: Heal() was called.
   void ClearPriority();
+  // Gives up all requests permanently.
+  void Stop() { process_.Kill(); }
   // Whether no task is left, and no machine waits for a node ID.
   bool idle() const { return !is_busy_; }
 

@@ -14,7 +14,7 @@ Users::Users(UserWorld& world, Trace& trace, const Random& random)
       random_(random),
       watchers_(world.scheduler, nullptr, Random(0)),
       clients_(static_cast<std::size_t>(world_.plan.settings.clients)) {
-  if (world_.plan.settings.application != nullptr) {
+  if (world_.plan.settings.application != nullptr && !world_.plan.settings.is_deployed) {
     application_.emplace(world_, trace);
   }
   for (Client& client : clients_) {

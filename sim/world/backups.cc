@@ -10,7 +10,7 @@
 #include "sim/base/process.h"
 #include "sim/check/checker.h"
 #include "sim/drills/drills.h"
-#include "sim/world/world.h"
+#include "sim/world/cluster.h"
 
 namespace lockstep::sim {
 namespace {
@@ -31,73 +31,77 @@ struct BackupName {
 
 }  // namespace
 
-void Backups::Poll(const World& world, ProbeCounts& probes) {
-  const Duration interval = Microseconds(world.plan().settings.backup_interval_us);
-  if (interval == Duration() || world.judge().promises_are_void()) {
+void Backups::Poll(Cluster& cluster, ProcedureRunner& procedures) {
+  const Duration interval = Microseconds(cluster.plan().settings.backup_interval_us);
+  if (interval == Duration() || cluster.judge().promises_are_void()) {
     return;
   }
-  const Revision revision = world.judge().reference().revision();
+  const Revision revision = cluster.judge().reference().revision();
   if (committed_.empty() || committed_.rbegin()->second != revision) {
-    committed_[world.now()] = revision;
+    committed_[cluster.now()] = revision;
   }
-  for (const std::unique_ptr<SimNode>& node : world.nodes()) {
+  for (const std::unique_ptr<SimNode>& node : cluster.nodes()) {
     if (node->has_process()) {
       Duration& lead = clock_leads_[node->number()];
       lead = std::max(lead, node->machine().process().wall_clock_error);
     }
   }
-  if (world.now() < next_listing_) {
+  if (cluster.now() < next_listing_) {
     return;
   }
-  next_listing_ = world.now() + interval / 4;
-  for (NodeId id{1}; id.value <= world.node_count(); id = id.Next()) {
-    const SimNode& node = world.node(id);
+  next_listing_ = cluster.now() + interval / 4;
+  for (NodeId id{1}; id.value <= cluster.node_count(); id = id.Next()) {
+    const SimNode& node = cluster.node(id);
     if (!node.running() || node.has_foreign_identity()) {
       continue;
     }
     for (const std::string& path : node.disk().List()) {
       if (path.ends_with(".snapshot") && seen_.emplace(id, path).second) {
-        written_[node.id()] = world.now();
-        probes.Count(Probe::kBackupWritten);
-        Check(world, node, path);
+        written_[node.id()] = cluster.now();
+        cluster.probes().Count(Probe::kBackupWritten);
+        Check(cluster, node, path, procedures);
       }
     }
   }
 }
 
-void Backups::Check(const World& world, const SimNode& node, const std::string& path) {
+void Backups::Check(const Cluster& cluster, const SimNode& node, const std::string& path,
+                    ProcedureRunner& procedures) {
   const BackupName name(path);
   const auto later = committed_.lower_bound(name.time - clock_leads_[node.number()]);
   if (later != committed_.begin() && name.revision < std::prev(later)->second &&
-      !world.judge().HasSeenAlteredData()) {
+      !cluster.judge().HasSeenAlteredData()) {
     Fail<kAtWrite>("backup", node, "wrote ", path, ", but revision ", std::prev(later)->second,
                    " was committed before that time");
   }
-  Random random = Random(world.plan().seed).Child(world.events());
+  Random random = Random(cluster.plan().seed).Child(cluster.events());
   if (restores_ < kBackupsRestoredMax && random.Chance(1, 8) && !node.disk().may_have_forgotten()) {
     ++restores_;
     if (node.disk().MayBeCorrupt(path) &&
         RunCorruptRestoreDrill(node.disk().Content(path), random)) {
       return;
     }
-    RunRestoreDrill(node.disk().Content(path), name.revision, world.plan(), world.judge(), random);
+    if (std::optional<Successor> restored = RunRestoreDrill(
+            node.disk().Content(path), name.revision, cluster.plan(), cluster.judge(), random)) {
+      procedures.StartSuccessor(*std::move(restored), 0);
+    }
   }
 }
 
-bool Backups::AreCurrent(const World& world, SimTime since) const {
-  const Duration interval = Microseconds(world.plan().settings.backup_interval_us);
-  if (interval == Duration() || world.plan().settings.node_tasks == 0 ||
-      world.judge().promises_are_void() || world.judge().HasSeenAlteredData()) {
+bool Backups::AreCurrent(const Cluster& cluster, SimTime since) const {
+  const Duration interval = Microseconds(cluster.plan().settings.backup_interval_us);
+  if (interval == Duration() || cluster.plan().settings.node_tasks == 0 ||
+      cluster.judge().promises_are_void() || cluster.judge().HasSeenAlteredData()) {
     return true;
   }
-  for (const auto& [id, member] : world.judge().committed_membership().members) {
+  for (const auto& [id, member] : cluster.judge().committed_membership().members) {
     const auto newest = written_.find(id);
-    const SimNode* const node = FindNode(world.nodes(), id);
+    const SimNode* const node = FindNode(cluster.nodes(), id);
     if (node == nullptr || !node->running() || node->has_foreign_identity() ||
         (newest != written_.end() && newest->second > since + interval / 4)) {
       continue;
     }
-    if (world.now() > since + interval * 3 + world.SettlingBound()) {
+    if (cluster.now() > since + interval * 3 + cluster.SettlingBound()) {
       Fail<kAtStart>("backup", *node,
                      "should write a backup in each interval, but has written none in three "
                      "intervals of a healthy cluster");

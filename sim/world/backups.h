@@ -16,19 +16,21 @@
 
 namespace lockstep::sim {
 
-class World;
+class Cluster;
+class ProcedureRunner;
 
 class Backups {
  public:
   // Finds and checks new backups. Must be called after each event.
-  void Poll(const World& world, ProbeCounts& probes);
+  void Poll(Cluster& cluster, ProcedureRunner& procedures);
 
   // Whether each running member has written a backup after `since`. Throws Violation if that takes too long.
   // REQUIRES: the cluster is healed and has a majority.
-  bool AreCurrent(const World& world, SimTime since) const;
+  bool AreCurrent(const Cluster& cluster, SimTime since) const;
 
  private:
-  void Check(const World& world, const SimNode& node, const std::string& path);
+  void Check(const Cluster& cluster, const SimNode& node, const std::string& path,
+             ProcedureRunner& procedures);
 
   std::map<SimTime, Revision> committed_;  // revisions by commit time
   std::set<std::pair<NodeId, std::string>> seen_;

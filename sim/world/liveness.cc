@@ -9,7 +9,7 @@
 #include "sim/base/fail.h"
 #include "sim/base/violation.h"
 #include "sim/trace/describe.h"
-#include "sim/world/world.h"
+#include "sim/world/cluster.h"
 
 namespace lockstep::sim {
 namespace {
@@ -38,11 +38,11 @@ std::string NodeLine(const SimNode& node) {
   return text + "\n";
 }
 
-std::string CutLinks(const World& world) {
+std::string CutLinks(const Cluster& cluster) {
   std::string text;
-  for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    for (std::size_t j = 1; j <= world.node_count(); ++j) {
-      if (world.network().IsCut(NodeId{i}, NodeId{j})) {
+  for (std::size_t i = 1; i <= cluster.node_count(); ++i) {
+    for (std::size_t j = 1; j <= cluster.node_count(); ++j) {
+      if (cluster.network().IsCut(NodeId{i}, NodeId{j})) {
         text += " " + NodeName(NodeId{i}) + "->" + NodeName(NodeId{j});
       }
     }
@@ -50,60 +50,61 @@ std::string CutLinks(const World& world) {
   return text.empty() ? "" : "cut links:" + text + "\n";
 }
 
-std::string Conclusion(const World& world) {
-  const raft::Membership& members = world.judge().committed_membership();
+std::string Conclusion(const Cluster& cluster) {
+  const raft::Membership& members = cluster.judge().committed_membership();
   const std::size_t all = members.members.size();
-  const auto left = std::ranges::count_if(world.nodes(), [&](const auto& node) {
+  const auto left = std::ranges::count_if(cluster.nodes(), [&](const auto& node) {
     return members.Find(node->id()) != nullptr && !node->given_up();
   });
   const std::string counts =
       std::to_string(left) + " of " + std::to_string(all) + " nodes can work, ";
-  if (!world.MajorityIsLeft()) {
+  if (!cluster.MajorityIsLeft()) {
     return counts + "no majority: the cluster cannot make progress\n";
   }
   return counts + "a majority, and " +
-         (world.Leader() == NodeId() ? "there is no leader: elections fail"
-                                     : NodeName(world.Leader()) + " leads, but makes no progress") +
+         (cluster.Leader() == NodeId()
+              ? "there is no leader: elections fail"
+              : NodeName(cluster.Leader()) + " leads, but makes no progress") +
          "\n";
 }
 
 // Describes the most basic condition that has not recovered.
-std::string FirstSymptom(const World& world) {
-  if (world.Leader() == NodeId()) {
+std::string FirstSymptom(const Cluster& cluster) {
+  if (cluster.Leader() == NodeId()) {
     return "there is no leader";
   }
-  const Index committed = world.judge().canonical().last_index();
-  for (const NodeId id : world.HealthyNodes(/*only_members=*/false)) {
-    if (world.judge().committed_membership().Find(world.node(id).id()) == nullptr ||
-        !world.node(id).running()) {
+  const Index committed = cluster.judge().canonical().last_index();
+  for (const NodeId id : cluster.HealthyNodes(/*only_members=*/false)) {
+    if (cluster.judge().committed_membership().Find(cluster.node(id).id()) == nullptr ||
+        !cluster.node(id).running()) {
       continue;
     }
-    if (const Index applied = world.node(id).replica().machine().applied_index();
+    if (const Index applied = cluster.node(id).replica().machine().applied_index();
         applied < committed) {
-      return absl::StrCat("node ", world.node(id).id().value, " has applied only ", applied.value,
+      return absl::StrCat("node ", cluster.node(id).id().value, " has applied only ", applied.value,
                           " of ", committed.value, " committed entries");
     }
   }
-  const std::size_t waiting = world.clients().Waiting().size();
+  const std::size_t waiting = cluster.clients().Waiting().size();
   return absl::StrCat(waiting == 0
                           ? "work is still pending"
                           : std::to_string(waiting) + " client operations are still pending",
-                      " under leader ", world.Leader().value);
+                      " under leader ", cluster.Leader().value);
 }
 
 // Returns the pending client operations, and the last applied entry of each lagging node.
-std::vector<Evidence> EvidenceOf(const World& world) {
-  std::vector<Evidence> evidence = world.clients().Waiting();
-  std::vector<Index> applied(world.node_count() + 1);
-  for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    const SimNode& node = world.node(NodeId{i});
+std::vector<Evidence> EvidenceOf(const Cluster& cluster) {
+  std::vector<Evidence> evidence = cluster.clients().Waiting();
+  std::vector<Index> applied(cluster.node_count() + 1);
+  for (std::size_t i = 1; i <= cluster.node_count(); ++i) {
+    const SimNode& node = cluster.node(NodeId{i});
     applied[i] = node.running() ? node.replica().machine().applied_index() : Index{};
   }
   const Index furthest = *std::max_element(applied.begin(), applied.end());
   for (std::size_t i = 1; i < applied.size(); ++i) {
     if (applied[i] < furthest && applied[i] > Index{}) {
       evidence.push_back(
-          {.kind = Evidence::Kind::kApplied, .node = world.node({i}).id(), .index = applied[i]});
+          {.kind = Evidence::Kind::kApplied, .node = cluster.node({i}).id(), .index = applied[i]});
     }
   }
   return evidence;
@@ -111,37 +112,37 @@ std::vector<Evidence> EvidenceOf(const World& world) {
 
 }  // namespace
 
-std::string PostMortem(const World& world) {
-  const ModelStore& store = world.judge().reference().store();
+std::string PostMortem(const Cluster& cluster) {
+  const ModelStore& store = cluster.judge().reference().store();
   std::string text;
-  for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    text += NodeLine(world.node(NodeId{i}));
+  for (std::size_t i = 1; i <= cluster.node_count(); ++i) {
+    text += NodeLine(cluster.node(NodeId{i}));
   }
-  return text + CutLinks(world) + world.clients().DescribeWaiting() +
-         world.users().DescribeLateWatch(store.revision()) + Conclusion(world);
+  return text + CutLinks(cluster) + cluster.clients().DescribeWaiting() +
+         cluster.users().DescribeLateWatch(store.revision()) + Conclusion(cluster);
 }
 
-void CheckLiveness(const World& world, SimTime since) {
-  const Duration bound = world.SettlingBound();
-  if (world.now() > since + bound && world.MajorityIsLeft()) {
+void CheckLiveness(const Cluster& cluster, SimTime since) {
+  const Duration bound = cluster.SettlingBound();
+  if (cluster.now() > since + bound && cluster.MajorityIsLeft()) {
     throw Violation("catch-up",
-                    absl::StrCat(FirstSymptom(world), " after ", bound.ns / 1'000'000,
+                    absl::StrCat(FirstSymptom(cluster), " after ", bound.ns / 1'000'000,
                                  " ms without faults, but a majority is up and the cluster should "
                                  "have recovered by then:\n",
-                                 PostMortem(world)),
-                    EvidenceOf(world));
+                                 PostMortem(cluster)),
+                    EvidenceOf(cluster));
   }
 }
 
-bool AddressesAreListed(const World& world, SimTime since) {
-  const Settings& settings = world.plan().settings;
+bool AddressesAreListed(const Cluster& cluster, SimTime since) {
+  const Settings& settings = cluster.plan().settings;
   if (settings.node_tasks == 0) {
     return true;  // no address keeper runs
   }
   // A keeper doubles its pause after each failure, so it waits at most as long as faults have lasted.
-  const Duration bound = Microseconds(2 * settings.fault_phase_us) + world.SettlingBound();
-  for (const auto& [id, member] : world.judge().committed_membership().members) {
-    const SimNode* const found = FindNode(world.nodes(), id);
+  const Duration bound = Microseconds(2 * settings.fault_phase_us) + cluster.SettlingBound();
+  for (const auto& [id, member] : cluster.judge().committed_membership().members) {
+    const SimNode* const found = FindNode(cluster.nodes(), id);
     if (found == nullptr || !found->running() || found->has_foreign_identity()) {
       continue;
     }
@@ -152,7 +153,7 @@ bool AddressesAreListed(const World& world, SimTime since) {
         has_name == node.flags().etcd.has_value()) {
       continue;
     }
-    if (world.now() > since + bound) {
+    if (cluster.now() > since + bound) {
       Fail<kAtStart>("catch-up", node, "listens at ", node.addresses().peer.ToString(),
                      " (peers) and ", node.addresses().client.ToString(),
                      " (clients), but the committed configuration lists it as '",

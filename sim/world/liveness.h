@@ -11,20 +11,20 @@
 
 namespace lockstep::sim {
 
-class World;
+class Cluster;
 
 // Throws a Violation with the post-mortem if a healed world has had longer than its
 // SettlingBound() since `since`, when the faults ended or the oldest waiting operation began, and
 // could have come right.
-void CheckLiveness(const World& world, SimTime since);
+void CheckLiveness(const Cluster& cluster, SimTime since);
 
 // Whether the member list has the addresses of all running members. Throws Violation if the address keepers have had
 // all their retries after `since`.
-bool AddressesAreListed(const World& world, SimTime since);
+bool AddressesAreListed(const Cluster& cluster, SimTime since);
 
 // What hinders each node and each client, and what is the matter with the cluster as a whole, in
 // words.
-std::string PostMortem(const World& world);
+std::string PostMortem(const Cluster& cluster);
 
 }  // namespace lockstep::sim
 

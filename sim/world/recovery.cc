@@ -1,4 +1,4 @@
-// The methods of World that run after the faults: the cluster catches up, serves the liveness phase, and comes to rest.
+// The methods of Cluster that run after the faults: the cluster catches up, serves the liveness phase, and comes to rest.
 
 #include <algorithm>
 #include <array>
@@ -18,8 +18,8 @@
 #include "sim/check/model/majorities.h"
 #include "sim/faults/faults.h"
 #include "sim/machine/node_services.h"
+#include "sim/world/cluster.h"
 #include "sim/world/liveness.h"
-#include "sim/world/world.h"
 
 namespace lockstep::sim {
 namespace {
@@ -44,7 +44,7 @@ bool MayCompactTooEarly(const Settings& settings) {
 
 }  // namespace
 
-void World::SuspendLastingFaultsIfNeeded() {
+void Cluster::SuspendLastingFaultsIfNeeded() {
   if (nemesis_.lasting().unhealthy.empty() || !(MayNeedAllMachines(plan_) || MayRepair(plan_))) {
     return;
   }
@@ -57,7 +57,7 @@ void World::SuspendLastingFaultsIfNeeded() {
   }
 }
 
-SimTime World::EndOfDelayedWork() const {
+SimTime Cluster::EndOfDelayedWork() const {
   SimTime since = std::max(now(), network_.last_arrival());
   for (const auto& each : nodes_) {
     if (!nemesis_.lasting().failed.contains(each->number())) {
@@ -76,7 +76,7 @@ SimTime World::EndOfDelayedWork() const {
   return since;
 }
 
-void World::CatchUp() {
+void Cluster::CatchUp() {
   const SimTime since = EndOfDelayedWork();
   // Only a write reveals to a leader that its own disk, or a disk in its quorum, is stalled.
   static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
@@ -121,7 +121,7 @@ void World::CatchUp() {
 }
 
 // Ending lasting faults early excuses nothing: all nodes must then catch up and serve the liveness phase.
-bool World::MayKeepLastingFaults() const {
+bool Cluster::MayKeepLastingFaults() const {
   const LastingFaults& lasting = nemesis_.lasting();
   const NodeId leader = Leader();
   if (lasting.slowest_disk != Duration()) {
@@ -133,12 +133,12 @@ bool World::MayKeepLastingFaults() const {
   return MajorityIsLeftWithout(lasting.outside) && !HealthyNodes(/*only_members=*/true).empty();
 }
 
-void World::EndLastingFaults() {
+void Cluster::EndLastingFaults() {
   nemesis_.EndLastingFaults();
   Retarget(HealthyNodes(/*only_members=*/false));
 }
 
-std::vector<NodeId> World::HealthyNodes(bool only_members) const {
+std::vector<NodeId> Cluster::HealthyNodes(bool only_members) const {
   std::vector<NodeId> healthy;
   for (const auto& each : nodes_) {
     const bool is_member = IsMember(*each) && each->is_in_service() &&
@@ -150,14 +150,14 @@ std::vector<NodeId> World::HealthyNodes(bool only_members) const {
   return healthy;
 }
 
-void World::Retarget(std::vector<NodeId> targets) {
+void Cluster::Retarget(std::vector<NodeId> targets) {
   if (!targets.empty()) {
     liveness_.SetTargets(std::move(targets));
     clients_.Retarget();
   }
 }
 
-void World::CheckProgress() {
+void Cluster::CheckProgress() {
   if (plan_.settings.node_tasks != 0) {
     // The health monitor clears a stall at its next run, twice in an election timeout.
     RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 2));
@@ -218,7 +218,7 @@ void World::CheckProgress() {
   Retarget(HealthyNodes(/*only_members=*/false));
 }
 
-bool World::Settled() const {
+bool Cluster::Settled() const {
   if (!clients_.idle() || !users_.idle() || !operators_.idle() ||
       operations_begun_ < next_operation_) {
     return false;
@@ -238,7 +238,7 @@ bool World::Settled() const {
          HasLatestVersionIfPossible() && users_.DescribeLateWatch(store.revision()).empty();
 }
 
-bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
+bool Cluster::HasSettled(const SimNode& node, const raft::Node& leader) const {
   const raft::Membership& members = leader.committed_membership().membership;
   const raft::Member* member = members.Find(node.id());
   if (node.has_foreign_identity()) {
@@ -259,18 +259,18 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
          applied.value - checkpoint.value < node.config().checkpoint_entries;
 }
 
-bool World::IsMember(const SimNode& node) const {
+bool Cluster::IsMember(const SimNode& node) const {
   return judge_.committed_membership().Find(node.id()) != nullptr;
 }
 
 // Whether the node was removed, or may still find corruption that the plan has injected.
-bool World::MayStop(const SimNode& node) const {
+bool Cluster::MayStop(const SimNode& node) const {
   return !IsMember(node) || node.has_foreign_identity() || judge_.HasSeenAlteredData() ||
          nemesis_.HasCorrupted(node.number());
 }
 
 // A removed node learns of its removal only from a member that it can find, and can tell from a node of another cluster.
-bool World::MayMissRemoval(const SimNode& node) const {
+bool Cluster::MayMissRemoval(const SimNode& node) const {
   const raft::Membership known = judge_.StoredConfiguration(node.id()).membership;
   return known.origin != judge_.committed_membership().origin ||
          std::ranges::none_of(known.members, [this](const auto& member) {
@@ -282,7 +282,7 @@ bool World::MayMissRemoval(const SimNode& node) const {
 }
 
 // A bootstrap needs all initial members, or one that knows its outcome.
-bool World::IsStranded(const SimNode& node) const {
+bool Cluster::IsStranded(const SimNode& node) const {
   if (node.has_started() || !node.flags().bootstraps() || node.flags().auto_join) {
     return false;
   }
@@ -296,7 +296,7 @@ bool World::IsStranded(const SimNode& node) const {
          });
 }
 
-bool World::HasLatestVersionIfPossible() const {
+bool Cluster::HasLatestVersionIfPossible() const {
   const raft::Membership& members = judge_.committed_membership();
   if (members.rules == raft::kRulesKnown || plan_.settings.upgrade == 0) {
     return members.rules == raft::kRulesKnown;
@@ -309,7 +309,7 @@ bool World::HasLatestVersionIfPossible() const {
          });
 }
 
-bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
+bool Cluster::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
   const auto is_lost = [&](const SimNode& each) {
     return excluded.contains(each.number()) || each.given_up() || each.has_foreign_identity() ||
            each.has_altered_data() || IsStranded(each);
@@ -335,7 +335,7 @@ bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
          });
 }
 
-Duration World::SettlingBound() const {
+Duration Cluster::SettlingBound() const {
   const Settings& settings = plan_.settings;
   const Duration round_trip = Network::kPerfectDelayMax * 2 + Latency::kPerfectDiskTimeMax;
   // A follower may need a round trip for each entry. Where the chunks of a snapshot are small, each row may be one.
@@ -357,7 +357,7 @@ Duration World::SettlingBound() const {
 
 // ---- At rest: the last phase of a run, in which no client sends a request
 
-void World::CheckAtRest() {
+void Cluster::CheckAtRest() {
   const std::size_t terms = judge_.terms_led();
   const std::size_t configurations = judge_.configurations().size();
   users_.EndWatches();
@@ -373,7 +373,7 @@ void World::CheckAtRest() {
 }
 
 // All users have finished, and their connections have had time to close.
-void World::CheckServicesAtRest() {
+void Cluster::CheckServicesAtRest() {
   const SimTime limit = now() + SettlingBound();
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     while (node->running() && !node->services().HeldResources().empty()) {
@@ -387,7 +387,7 @@ void World::CheckServicesAtRest() {
   }
 }
 
-void World::CheckRetention() {
+void Cluster::CheckRetention() {
   const Settings& settings = plan_.settings;
   const Duration timeout = Microseconds(settings.election_timeout_us);
   const Duration age = Microseconds(settings.history_age_us);
@@ -434,7 +434,7 @@ void World::CheckRetention() {
   }
 }
 
-void World::CheckQuietAtRest() {
+void Cluster::CheckQuietAtRest() {
   const Duration span = Microseconds(2 * plan_.settings.election_timeout_us);
   const std::uint64_t messages = network_.sent();
   const Index committed = judge_.canonical().last_index();
@@ -460,7 +460,7 @@ void World::CheckQuietAtRest() {
 }
 
 // Without this check, nodes that wrongly consider their files corrupt could excuse the loss of the quorum.
-void World::CheckFilesAreKept() const {
+void Cluster::CheckFilesAreKept() const {
   const auto has_given_up = [](const auto& node) {
     return node->is_repairing() || node->has_lost_files();
   };

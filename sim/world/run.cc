@@ -24,6 +24,31 @@ std::string FirstNote(const Provenance& provenance) {
       provenance.command.empty() ? "" : "; to repeat: ", Printable(provenance.command));
 }
 
+// A page shows the cluster of the verdict, and what the operator has done to the others.
+void WritePage(const Plan& plan, std::vector<story::Event> events, const RunOptions& options) {
+  const std::uint16_t shown = events.back().cluster;
+  std::size_t machines = plan.clocks.size();
+  std::erase_if(events, [shown](const story::Event& event) {
+    return event.cluster != shown && event.kind != story::Kind::kFault &&
+           (event.kind != story::Kind::kNote || event.client.has_value());
+  });
+  for (story::Event& event : events) {
+    if (event.cluster != shown) {
+      const bool is_named = event.kind == story::Kind::kFault && event.cluster != 1;
+      event = {.at = event.at,
+               .kind = story::Kind::kNote,
+               .text = is_named || event.at == SimTime()
+                           ? event.text
+                           : absl::StrCat("in cluster ", event.cluster, ": ", event.text)};
+    }
+    machines = std::max({machines, event.node.value, event.peer.value});
+  }
+  Settings settings = plan.settings;
+  settings.nodes = static_cast<std::int64_t>(machines);
+  story::WritePage(shown == 1 ? plan : PlanOfCluster(plan, shown, settings, SimTime()), events,
+                   options.provenance, options.page);
+}
+
 // `recorder` may be null. Does not write the HTML report.
 RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* recorder) {
   const Duration begin = ProcessorTime();
@@ -45,8 +70,9 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   Trace trace(std::move(listeners));
   RunResult result;
   World world(plan, trace);
-  if (world.recorder().on()) {
-    world.recorder().Record({.kind = story::Kind::kNote, .text = FirstNote(options.provenance)});
+  Cluster& first = world.cluster();
+  if (trace.on()) {
+    first.recorder().Record({.kind = story::Kind::kNote, .text = FirstNote(options.provenance)});
   }
   std::vector<Evidence> evidence;
   try {
@@ -64,32 +90,38 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   } catch (const AssertionFailure& failure) {
     result.failure = Failure{kAssertion, failure.what()};
   }
-  if (world.judge().promises_are_void()) {
-    result.excused = std::exchange(result.failure, std::nullopt);
+  if (result.failure.has_value() && world.current().number() != 1) {
+    result.failure->text.insert(0, absl::StrCat("in cluster ", world.current().number(), ", "));
+  }
+  for (const auto& [number, cluster] : world.clusters()) {
+    if (cluster->judge().promises_are_void() && result.failure.has_value()) {
+      result.excused = std::exchange(result.failure, std::nullopt);
+    }
+    result.messages += cluster->network().sent();
+    result.probes.Add(cluster->probes());
+    result.probes.counts[static_cast<std::size_t>(Probe::kRetryServedFromSavedReply)] +=
+        cluster->judge().reference().replays();
+    for (const FaultKind kind : cluster->faults_begun()) {
+      ++result.faults.at(static_cast<std::size_t>(kind));
+    }
+    const ClientCounts& counts = cluster->clients().counts();
+    result.operations = {result.operations.ok + counts.ok, result.operations.failed + counts.failed,
+                         result.operations.unknown + counts.unknown};
   }
   if (const auto& broken = result.failure.has_value() ? result.failure : result.excused;
       broken.has_value()) {
-    world.recorder().Violated(broken->property, broken->text, evidence);
+    world.current().recorder().Violated(broken->property, broken->text, evidence);
   } else if (!result.cut_off) {
-    world.recorder().Clean();
+    first.recorder().Clean();
   }
   result.fingerprint = trace.fingerprint();
   result.simulated = world.now() - SimTime{};
-  result.events = world.events();
-  result.messages = world.network().sent();
-  result.committed = world.judge().canonical().last_index().value;
-  result.terms_led = world.judge().terms_led();
-  result.operations = world.clients().counts();
-  result.probes = world.probes();
-  if (const std::optional<ApplicationRun>& application = world.users().application()) {
+  result.events = first.events();
+  result.committed = first.judge().canonical().last_index().value;
+  result.terms_led = first.judge().terms_led();
+  if (const std::optional<ApplicationRun>& application = first.users().application()) {
     result.application = application->counts();
     result.outages = application->outages();
-  }
-  const Reference& reference = world.judge().reference();
-  result.probes.counts[static_cast<std::size_t>(Probe::kRetryServedFromSavedReply)] +=
-      reference.replays();
-  for (const FaultKind kind : world.faults_begun()) {
-    ++result.faults.at(static_cast<std::size_t>(kind));
   }
   for (const PlannedOperation& operation : plan.operations) {
     if (operation.at <= world.now()) {
@@ -97,7 +129,7 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
     }
   }
   if (options.history != nullptr) {
-    *options.history = world.clients().history();
+    *options.history = first.clients().history();
   }
   result.work = ProcessorTime() - begin;
   return result;
@@ -129,7 +161,7 @@ RunResult RunPlan(const Plan& plan, const RunOptions& options) {
   story::Recorder recorder;
   RunResult result = Execute(plan, options, options.page != nullptr ? &recorder : nullptr);
   if (options.page != nullptr) {
-    story::WritePage(plan, recorder.events(), options.provenance, options.page);
+    WritePage(plan, recorder.TakeEvents(), options);
   }
   return result;
 }
@@ -168,7 +200,7 @@ RunResult RunPlanTwice(const Plan& plan, const RunOptions& options) {
                       .text = first.failure->text});
   }
   if (options.page != nullptr) {
-    story::WritePage(plan, events, options.provenance, options.page);
+    WritePage(plan, std::move(events), options);
   }
   return first;
 }

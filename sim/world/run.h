@@ -34,7 +34,7 @@ struct Failure {
 
 // How many of each kind, by FaultKind or ClientAction as a number. Plain values: they can be sent
 // from one process to another.
-using FaultCounts = std::array<std::uint64_t, 112>;
+using FaultCounts = std::array<std::uint64_t, 144>;
 using ActionCounts = std::array<std::uint64_t, 64>;
 
 struct RunResult {

@@ -16,8 +16,8 @@
 #include "sim/load/administration.h"
 #include "sim/load/crowds.h"
 #include "sim/load/exhaustion.h"
+#include "sim/world/cluster.h"
 #include "sim/world/liveness.h"
-#include "sim/world/world.h"
 #include "storage/state/value_file.h"
 
 namespace lockstep::sim {
@@ -32,11 +32,12 @@ constexpr std::size_t kCheckedRoundsMin = kWarmUpRounds + kComparedRoundsMin + k
 // Load has the lowest streams.
 constexpr std::uint64_t kCrowdStream = 100;
 
-std::vector<std::string> ClientAddresses(const World& world, const std::vector<NodeId>& members) {
+std::vector<std::string> ClientAddresses(const Cluster& cluster,
+                                         const std::vector<NodeId>& members) {
   std::vector<std::string> addresses;
   addresses.reserve(members.size());
   for (const NodeId id : members) {
-    addresses.push_back(world.node(id).addresses().client.ToString());
+    addresses.push_back(cluster.node(id).addresses().client.ToString());
   }
   return addresses;
 }
@@ -68,26 +69,26 @@ void CheckFairness(const char* client, const std::vector<std::uint64_t>& calls,
 
 }  // namespace
 
-Saturation::Saturation(World& world, Scheduler& scheduler, const Random& random)
-    : world_(world),
-      settings_(world.plan().settings),
+Saturation::Saturation(Cluster& cluster, Scheduler& scheduler, const Random& random)
+    : cluster_(cluster),
+      settings_(cluster.plan().settings),
       election_timeout_(Microseconds(settings_.election_timeout_us)),
-      members_(world.HealthyNodes(/*only_members=*/true)),
-      load_(settings_, scheduler, world.calls(), ClientAddresses(world, members_), random),
+      members_(cluster.HealthyNodes(/*only_members=*/true)),
+      load_(settings_, scheduler, cluster.calls(), ClientAddresses(cluster, members_), random),
       crowd_random_(random.Child(kCrowdStream)) {}
 
 void Saturation::Run() {
   std::map<NodeId, Usage> before;
   for (const NodeId id : members_) {
     before[id] = UsageOf(id);
-    world_.node(id).AddListener(this);
-    world_.node(id).machine().latency.RestoreSpeeds();
+    cluster_.node(id).AddListener(this);
+    cluster_.node(id).machine().latency.RestoreSpeeds();
     for (const NodeId peer : members_) {
-      world_.network().Narrow(id, peer,
-                              static_cast<std::uint64_t>(settings_.link_bytes_per_second));
+      cluster_.network().Narrow(id, peer,
+                                static_cast<std::uint64_t>(settings_.link_bytes_per_second));
     }
   }
-  terms_ = world_.judge().terms_led();
+  terms_ = cluster_.judge().terms_led();
   if (settings_.auth != 0) {
     RunScript(members_.front(), EnableAuthentication);
   }
@@ -124,20 +125,23 @@ void Saturation::Run() {
     CheckLeaderIsStable();
     load_.StartExhaustingDisk();
     AwaitClients();
-    terms_ = world_.judge().terms_led();  // a leader whose disk fills first transfers leadership
+    terms_ = cluster_.judge().terms_led();  // a leader whose disk fills first transfers leadership
   }
   CheckRelease(before);
   if (settings_.crowds_port != 0) {
     CheckClientPort();
   }
   CheckLeaderIsStable();
+  if (!suspects_.empty()) {
+    ConfirmLeaks();
+  }
 }
 
 void Saturation::RunWriteContests() {
   CheckLeaderIsStable();
-  const SimNode& leader = world_.node(world_.Leader());
+  const SimNode& leader = cluster_.node(cluster_.Leader());
   const SimNode& follower =
-      world_.node(members_.back() == leader.id() ? members_.front() : members_.back());
+      cluster_.node(members_.back() == leader.id() ? members_.front() : members_.back());
   // If a request may be that large, it fits its member's share of the log only while that is empty.
   const ReplicaConfig& config = leader.config();
   const std::uint64_t large_bytes =
@@ -152,15 +156,15 @@ void Saturation::RunWriteContests() {
 void Saturation::CheckClientPort() {
   const NodeId member = members_[crowd_random_.Child(0).Below(members_.size())];
   RunScript(member, [this](LoadClient& client) {
-    CrowdPort(world_.calls(), client.process(), client.address(),
+    CrowdPort(cluster_.calls(), client.process(), client.address(),
               static_cast<std::uint64_t>(settings_.memory_bytes), crowd_random_.Child(1));
   });
 }
 
 void Saturation::CheckLeaderIsStable() const {
-  if (world_.judge().terms_led() != terms_) {
+  if (cluster_.judge().terms_led() != terms_) {
     throw Violation("stable-leader",
-                    "the leader changed in the saturated phase:\n" + PostMortem(world_));
+                    "the leader changed in the saturated phase:\n" + PostMortem(cluster_));
   }
 }
 
@@ -170,34 +174,34 @@ void Saturation::Sends(const SimNode&, const raft::Message& message, std::uint64
   }
 }
 
-void Saturation::RunFor(Duration time) { world_.RunUntil(world_.now() + time); }
+void Saturation::RunFor(Duration time) { cluster_.RunUntil(cluster_.now() + time); }
 
 // Every call has a timeout.
 void Saturation::AwaitClients() {
   load_.Stop();
   while (!load_.idle()) {
-    world_.Step();
+    cluster_.Step();
   }
 }
 
 void Saturation::RunScript(NodeId member, std::function<void(LoadClient&)> script) {
-  load_.StartScript(world_.node(member).addresses().client.ToString(), std::move(script));
+  load_.StartScript(cluster_.node(member).addresses().client.ToString(), std::move(script));
   AwaitClients();
 }
 
 void Saturation::AwaitRecovery() {
-  const SimTime since = world_.now();
+  const SimTime since = cluster_.now();
   do {
     RunFor(election_timeout_);
-    CheckLiveness(world_, since);
-  } while (!world_.Settled() && world_.MajorityIsLeft());
+    CheckLiveness(cluster_, since);
+  } while (!cluster_.Settled() && cluster_.MajorityIsLeft());
 }
 
 void Saturation::ChangeLinks(NodeId member, void (Network::*change)(NodeId, NodeId)) {
   for (const NodeId peer : members_) {
     if (peer != member) {
-      (world_.network().*change)(member, peer);
-      (world_.network().*change)(peer, member);
+      (cluster_.network().*change)(member, peer);
+      (cluster_.network().*change)(peer, member);
     }
   }
 }
@@ -205,8 +209,8 @@ void Saturation::ChangeLinks(NodeId member, void (Network::*change)(NodeId, Node
 // A node keeps its latest slow requests. With only a few in each round, that list would still grow in the last round.
 void Saturation::CauseSlowRequests() {
   for (const NodeId id : members_) {
-    SimNode& node = world_.node(id);
-    node.machine().latency.StallDisk(world_.now() + node.flags().slow_request * 3 / 2);
+    SimNode& node = cluster_.node(id);
+    node.machine().latency.StallDisk(cluster_.now() + node.flags().slow_request * 3 / 2);
     load_.StartSteadyWrites(node.addresses().client.ToString(), Milliseconds(1));
   }
   RunFor(Milliseconds(6));
@@ -216,49 +220,49 @@ void Saturation::CauseSlowRequests() {
 
 void Saturation::RepeatFaults(std::int64_t round) {
   CheckLeaderIsStable();
-  const NodeId leader = world_.Leader();
+  const NodeId leader = cluster_.Leader();
   const NodeId follower = members_.front() == leader ? members_.back() : members_.front();
   const auto move_leader = [this](NodeId to) {
-    if (world_.Leader() != to) {
-      RunScript(world_.Leader(),
-                [id = raft::PublicIdOf(world_.node(to).replica().node().membership().membership,
-                                       world_.node(to).id())](LoadClient& client) {
+    if (cluster_.Leader() != to) {
+      RunScript(cluster_.Leader(),
+                [id = raft::PublicIdOf(cluster_.node(to).replica().node().membership().membership,
+                                       cluster_.node(to).id())](LoadClient& client) {
                   MoveLeaderTo(client, id);
                 });
       AwaitRecovery();
     }
   };
-  FaultFreePeriod& fault_free = world_.node(leader).machine().world.fault_free;
+  FaultFreePeriod& fault_free = cluster_.node(leader).machine().world.fault_free;
   fault_free.BeginDisturbance();
-  for (const Fault& fault : world_.plan().faults) {
+  for (const Fault& fault : cluster_.plan().faults) {
     if (fault.lasts == kForever) {
       continue;
     }
     load_.StartBeforeFault();
     RunFor(Microseconds(settings_.saturated_round_us / 4));
-    const NodeId target = fault.node == kCurrentLeader ? world_.Leader() : NodeId{fault.node};
-    const std::uint32_t restarts = world_.node(target).restart_count();
-    world_.BeginFault(fault);
+    const NodeId target = fault.node == kCurrentLeader ? cluster_.Leader() : NodeId{fault.node};
+    const std::uint32_t restarts = cluster_.node(target).restart_count();
+    cluster_.BeginFault(fault);
     RunFor(std::max(fault.lasts, Microseconds(settings_.saturated_round_us)));
     AwaitClients();
     AwaitRecovery();
     load_.EndFault();
-    if (world_.node(target).restart_count() != restarts) {
+    if (cluster_.node(target).restart_count() != restarts) {
       restarted_.insert(target);
     }
   }
   CauseSlowRequests();
   RunScript(follower, [round](LoadClient& client) { AddAndRemoveLearner(client, round); });
-  if (world_.Leader() == leader) {
+  if (cluster_.Leader() == leader) {
     move_leader(follower);
   }
   move_leader(leader);
-  fault_free.EndDisturbance(world_.now());
-  terms_ = world_.judge().terms_led();
+  fault_free.EndDisturbance(cluster_.now());
+  terms_ = cluster_.judge().terms_led();
 }
 
 Saturation::Usage Saturation::UsageOf(NodeId id) const {
-  const SimNode& node = world_.node(id);
+  const SimNode& node = cluster_.node(id);
   if (!node.running()) {
     Fail("stable-leader", node, "stopped in the saturated phase");
   }
@@ -285,29 +289,33 @@ Duration Saturation::TimePerPut() const {
                    round_trips / Load::kCallsPerWriter});
 }
 
+void Saturation::RunRound(std::int64_t round) {
+  load_.StartRound();
+  RunFor(Microseconds(settings_.saturated_round_us));
+  AwaitClients();
+  if (settings_.repeats_faults != 0) {
+    RepeatFaults(round);
+  } else if (std::cmp_greater_equal(settings_.saturated_rounds, kCheckedRoundsMin)) {
+    CheckLeaderIsStable();
+    FaultFreePeriod& fault_free = cluster_.node(members_.front()).machine().world.fault_free;
+    fault_free.BeginDisturbance();
+    CauseSlowRequests();
+    fault_free.EndDisturbance(cluster_.now());
+    terms_ = cluster_.judge().terms_led();
+  }
+  load_.StartCleanup();
+  AwaitClients();
+  RunFor(Seconds(2 * kVisitTtlSeconds));
+}
+
 void Saturation::RunRounds() {
   std::map<NodeId, std::vector<Usage>> usage;
-  const Index first = world_.judge().canonical().last_index();
+  const Index first = cluster_.judge().canonical().last_index();
   for (std::int64_t round = 0; round < settings_.saturated_rounds; ++round) {
-    load_.StartRound();
-    RunFor(Microseconds(settings_.saturated_round_us));
-    AwaitClients();
-    if (settings_.repeats_faults != 0) {
-      RepeatFaults(round);
-    } else if (std::cmp_greater_equal(settings_.saturated_rounds, kCheckedRoundsMin)) {
-      CheckLeaderIsStable();
-      FaultFreePeriod& fault_free = world_.node(members_.front()).machine().world.fault_free;
-      fault_free.BeginDisturbance();
-      CauseSlowRequests();
-      fault_free.EndDisturbance(world_.now());
-      terms_ = world_.judge().terms_led();
-    }
-    load_.StartCleanup();
-    AwaitClients();
-    RunFor(Seconds(2 * kVisitTtlSeconds));
+    RunRound(round);
     for (const NodeId id : members_) {
       usage[id].push_back(UsageOf(id));
-      if (Heap* const heap = world_.node(id).machine().heap()) {
+      if (Heap* const heap = cluster_.node(id).machine().heap()) {
         for (const auto& generation : heap->CountBlocks()) {
           for (const auto& [bytes, count] : generation) {
             usage[id].back().blocks[bytes] += count;
@@ -319,19 +327,20 @@ void Saturation::RunRounds() {
   }
   // The log has stopped growing only if each round replaces it.
   const auto rounds = static_cast<std::uint64_t>(settings_.saturated_rounds);
-  const std::uint64_t entries = world_.judge().canonical().last_index().value - first.value;
+  const std::uint64_t entries = cluster_.judge().canonical().last_index().value - first.value;
   if (rounds >= kCheckedRoundsMin &&
       std::cmp_greater(entries / rounds,
                        settings_.entries_retained + settings_.checkpoint_entries)) {
     int growing = 0;
     for (const NodeId id : members_) {
-      CheckLevelsOff(world_.node(id), usage[id]);
+      CheckLevelsOff(cluster_.node(id), usage[id]);
       if (!restarted_.contains(id)) {
-        CheckLeaks(world_.node(id));
+        FindSuspectedLeaks(cluster_.node(id));
         // On one node, a buffer may follow two rising peaks by chance.
         if (const std::size_t bytes = FindGrowingArray(usage[id]); bytes != 0 && ++growing == 2) {
-          Fail("steady-usage", world_.node(id), "has an array that grows with each round, now to ",
-               bytes, " bytes, and so has another node");
+          Fail("steady-usage", cluster_.node(id),
+               "has an array that grows with each round, now to ", bytes,
+               " bytes, and so has another node");
         }
       }
     }
@@ -349,7 +358,7 @@ void Saturation::CheckShares() const {
   // Connections take turns while a member's share of the log is full. Until then, each call is served as it arrives, so
   // the shares follow the calls in flight.
   const std::uint64_t share =
-      world_.node(members_.front()).config().raft.uncommitted_bytes_max / members_.size();
+      cluster_.node(members_.front()).config().raft.uncommitted_bytes_max / members_.size();
   const bool take_turns = std::cmp_greater_equal(
       Load::kGreedyFactor * Load::kCallsPerWriter * settings_.saturated_value_bytes, 2 * share);
   CheckFairness("writer", load_.puts(), take_turns ? 1 : Load::kGreedyFactor);
@@ -383,7 +392,7 @@ void Saturation::CheckLevelsOff(const SimNode& node, const std::vector<Usage>& r
 
 // Equal work leaks equal blocks. This finds a leak of a few bytes, which the total would hide.
 // A map that is copied into keeps old blocks too, so the product moves into those that live long.
-void Saturation::CheckLeaks(const SimNode& node) const {
+void Saturation::FindSuspectedLeaks(const SimNode& node) {
   const Heap* const heap = node.machine().heap();
   if (heap == nullptr) {
     return;
@@ -397,8 +406,39 @@ void Saturation::CheckLeaks(const SimNode& node) const {
   for (const auto& [bytes, count] : *begin) {
     if (std::all_of(begin, end,
                     [size = bytes](const auto& blocks) { return blocks.contains(size); })) {
-      Fail("steady-usage", node, "leaks blocks of ", bytes, " bytes: it still holds ", count,
-           " from round ", kWarmUpRounds + 1, ", and some from each of the next ", end - begin - 1);
+      suspects_[node.number()].insert(bytes);
+    }
+  }
+}
+
+// Unrelated blocks of one size may survive a few rounds by chance. A leak goes on, and has one call stack.
+void Saturation::ConfirmLeaks() {
+  constexpr std::size_t kRounds = kWarmUpRounds + 3 * kComparedRoundsMin + kRecentRounds;
+  cluster_.node(members_.front()).machine().world.trace.FreezeFingerprint();
+  for (const auto& [id, sizes] : suspects_) {
+    cluster_.node(id).machine().heap()->RecordStacks(sizes);
+  }
+  for (const NodeId id : members_) {
+    cluster_.node(id).machine().latency.RestoreSpeeds();
+  }
+  for (std::size_t round = 0; round < kRounds; ++round) {
+    RunRound(settings_.saturated_rounds + static_cast<std::int64_t>(round));
+    for (const auto& [id, sizes] : suspects_) {
+      cluster_.node(id).machine().heap()->BeginGeneration();
+    }
+  }
+  load_.Disconnect();
+  for (const auto& [id, sizes] : suspects_) {
+    const auto generations = cluster_.node(id).machine().heap()->CountBlocksByStack();
+    std::map<std::string, std::size_t> rounds;
+    for (std::size_t round = kWarmUpRounds; round + kRecentRounds + 1 < generations.size();
+         ++round) {
+      for (const auto& [origin, count] : generations[round]) {
+        if (++rounds[origin] == 2 * kComparedRoundsMin) {
+          Fail("steady-usage", cluster_.node(id), "leaks blocks in most rounds, ", count,
+               " in the last one. They have ", origin);
+        }
+      }
     }
   }
 }
@@ -435,15 +475,15 @@ std::size_t Saturation::FindGrowingArray(const std::vector<Usage>& rounds) {
 }
 
 void Saturation::CheckCatchUp() {
-  const NodeId leader = world_.Leader();
+  const NodeId leader = cluster_.Leader();
   const NodeId absent = members_[members_.front() == leader ? 1 : 0];
-  SimNode& follower = world_.node(absent);
+  SimNode& follower = cluster_.node(absent);
   const Duration absence = Microseconds(settings_.absence_us);
   snapshots_.clear();
-  load_.StartSteadyWrites(world_.node(members_.back()).addresses().client.ToString(),
+  load_.StartSteadyWrites(cluster_.node(members_.back()).addresses().client.ToString(),
                           TimePerPut() * 3);
-  world_.BeginFault(
-      {.at = world_.now(), .kind = FaultKind::kIsolate, .node = absent.value, .lasts = absence});
+  cluster_.BeginFault(
+      {.at = cluster_.now(), .kind = FaultKind::kIsolate, .node = absent.value, .lasts = absence});
   follower.Crash();
   RunFor(absence);
   follower.Start();
@@ -453,15 +493,15 @@ void Saturation::CheckCatchUp() {
                             settings_.snapshot_bytes_per_second * settings_.saturated_value_bytes;
   // The data keeps its size. A transfer may pin the files that exist now, but not those that replace each other later.
   const std::uint64_t value_bytes_max =
-      BytesInValueFiles(world_.node(leader).disk()) +
-      4 * (world_.node(leader).config().checkpoint_bytes +
+      BytesInValueFiles(cluster_.node(leader).disk()) +
+      4 * (cluster_.node(leader).config().checkpoint_bytes +
            static_cast<std::uint64_t>(Load::kPutsPerCompaction * settings_.saturated_value_bytes)) +
       (1 << 20);
   const Duration bound = (absence + transfer) * 2 + TimePerPut() * 6 * settings_.saturated_keys +
                          election_timeout_ * 8;
-  const SimTime limit = world_.now() + bound;
+  const SimTime limit = cluster_.now() + bound;
   for (bool is_current = false; !is_current;) {
-    const Index committed = world_.judge().canonical().last_index();
+    const Index committed = cluster_.judge().canonical().last_index();
     RunFor(election_timeout_ / 2);
     is_current = follower.running() && follower.replica().machine().applied_index() >= committed;
     const std::size_t allowed = settings_.spills_log == 2 ? 0 : 1;
@@ -469,15 +509,15 @@ void Saturation::CheckCatchUp() {
       Fail("catch-up", follower, "was sent ", snapshots_.size(),
            " snapshots after a reboot, but needs ", allowed);
     }
-    if (const std::uint64_t bytes = BytesInValueFiles(world_.node(leader).disk());
+    if (const std::uint64_t bytes = BytesInValueFiles(cluster_.node(leader).disk());
         bytes > value_bytes_max) {
-      Fail("steady-usage", world_.node(leader), "has ", bytes,
+      Fail("steady-usage", cluster_.node(leader), "has ", bytes,
            " bytes of value files while a follower catches up, but its data needs at most ",
            value_bytes_max);
     }
-    if (!is_current && world_.now() > limit) {
+    if (!is_current && cluster_.now() > limit) {
       Fail("catch-up", follower, "has not caught up in ", bound.ns / 1'000'000,
-           " ms, although the writes take only a third of its capacity:\n", PostMortem(world_));
+           " ms, although the writes take only a third of its capacity:\n", PostMortem(cluster_));
     }
   }
   AwaitClients();
@@ -489,8 +529,8 @@ void Saturation::CheckSlowCatchUp() {
   constexpr std::int64_t kRowBytes = 128;
   constexpr std::int64_t kUnitsPerPut = 4;
   constexpr std::int64_t kHeavyUnitsMax = 64 << 10;  // keeps the run short if the CPU is fast
-  const NodeId leader = world_.Leader();
-  SimNode& follower = world_.node(members_[members_.front() == leader ? 1 : 0]);
+  const NodeId leader = cluster_.Leader();
+  SimNode& follower = cluster_.node(members_[members_.front() == leader ? 1 : 0]);
   const std::int64_t values = settings_.memory_bytes / 4 / settings_.saturated_value_bytes;
   const std::int64_t small_puts = settings_.memory_bytes / 8 / kRowBytes;
   const Duration time_of_values = TimePerPut() * values;
@@ -503,30 +543,30 @@ void Saturation::CheckSlowCatchUp() {
   ChangeLinks(follower.id(), &Network::Cut);
   RunScript(leader,
             [&](LoadClient& client) { LogHeavyAndSmallPuts(client, heavy_units, small_puts); });
-  const Index last_small_put = world_.judge().canonical().last_index();
-  load_.StartOverwriting(world_.node(leader).addresses().client.ToString(), values);
+  const Index last_small_put = cluster_.judge().canonical().last_index();
+  load_.StartOverwriting(cluster_.node(leader).addresses().client.ToString(), values);
   AwaitClients();
-  const Index last = world_.judge().canonical().last_index();
+  const Index last = cluster_.judge().canonical().last_index();
   ChangeLinks(follower.id(), &Network::Mend);
 
   const auto has_applied = [&follower](Index index) {
     return follower.running() && follower.replica().machine().applied_index() >= index;
   };
-  const SimTime slow_until = world_.now() + time_of_values + checkpoint_time * 3;
-  while (!has_applied(last_small_put) && world_.now() < slow_until) {
-    follower.machine().latency.StallState(world_.now() + checkpoint_time);
+  const SimTime slow_until = cluster_.now() + time_of_values + checkpoint_time * 3;
+  while (!has_applied(last_small_put) && cluster_.now() < slow_until) {
+    follower.machine().latency.StallState(cluster_.now() + checkpoint_time);
     RunFor(checkpoint_time / 4);
   }
   const Duration bound = (time_of_values + checkpoint_time) * 4 + election_timeout_ * 8;
-  for (const SimTime limit = world_.now() + bound; !has_applied(last);
+  for (const SimTime limit = cluster_.now() + bound; !has_applied(last);
        RunFor(election_timeout_ / 2)) {
-    if (world_.now() > limit) {
+    if (cluster_.now() > limit) {
       Fail("catch-up", follower, "has not caught up in ", bound.ns / 1'000'000,
-           " ms after its slow checkpoints:\n", PostMortem(world_));
+           " ms after its slow checkpoints:\n", PostMortem(cluster_));
     }
   }
   AwaitRecovery();
-  fault_free.EndDisturbance(world_.now());
+  fault_free.EndDisturbance(cluster_.now());
   load_.StartCleanup();
   AwaitClients();
 }
@@ -534,15 +574,15 @@ void Saturation::CheckSlowCatchUp() {
 void Saturation::CheckBurst() {
   constexpr std::int64_t kPuts = 5;
   CheckLeaderIsStable();
-  SimNode& leader = world_.node(world_.Leader());
+  SimNode& leader = cluster_.node(cluster_.Leader());
   const ReplicaConfig& config = leader.config();
   const auto bytes = static_cast<std::int64_t>(
       std::min(config.backlog_bytes_max / (kPuts + 2), config.limits.value_bytes_max));
   const auto write = [&] {
-    const SimTime began = world_.now();
+    const SimTime began = cluster_.now();
     load_.StartBurst(leader.addresses().client.ToString(), kPuts, bytes);
     AwaitClients();
-    return world_.now() - began;
+    return cluster_.now() - began;
   };
   // Writes are paced by the previous checkpoint, which now and then waits for maintenance. So the best attempt counts.
   constexpr std::int64_t kAttempts = 5;
@@ -551,10 +591,10 @@ void Saturation::CheckBurst() {
     const Duration usual =
         std::max(write(), TimePerPut() * (kPuts * bytes / settings_.saturated_value_bytes));
     RunFor(usual * 2);
-    const SimTime end = world_.now() + std::min(usual * 4, config.raft.disk_stall_timeout / 2);
+    const SimTime end = cluster_.now() + std::min(usual * 4, config.raft.disk_stall_timeout / 2);
     leader.machine().latency.StallState(end);
     const Duration took = write();
-    world_.RunUntil(std::max(end, world_.now()) + usual);
+    cluster_.RunUntil(std::max(end, cluster_.now()) + usual);
     if (took <= usual * 3) {
       return;
     }
@@ -567,12 +607,12 @@ void Saturation::CheckBurst() {
 }
 
 void Saturation::CheckFullIndex() {
-  const NodeId leader = world_.Leader();
+  const NodeId leader = cluster_.Leader();
   // The burst leaves history. Freeing a segment of versions is one step, which does not shrink with the plan's slices.
   constexpr std::int64_t kSegmentUnitsMax = 2048;
   if (settings_.work_unit_ns != 0 &&
       Duration{settings_.work_unit_ns * kSegmentUnitsMax} < election_timeout_ / 2) {
-    load_.StartProbesDuringBursts(world_.node(leader).addresses().client.ToString());
+    load_.StartProbesDuringBursts(cluster_.node(leader).addresses().client.ToString());
     AwaitClients();
   }
   load_.StartExhaustingMemory();
@@ -580,21 +620,21 @@ void Saturation::CheckFullIndex() {
   if (settings_.spills_log != 2 && members_.size() >= 3) {
     // A follower loads its full index, and later replaces it with a snapshot while it serves reads.
     const NodeId absent = members_[members_.front() == leader ? 1 : 0];
-    FaultFreePeriod& fault_free = world_.node(leader).machine().world.fault_free;
+    FaultFreePeriod& fault_free = cluster_.node(leader).machine().world.fault_free;
     fault_free.BeginDisturbance();
-    world_.node(absent).Crash();
-    world_.node(absent).Start();
+    cluster_.node(absent).Crash();
+    cluster_.node(absent).Start();
     AwaitRecovery();
     ChangeLinks(absent, &Network::Cut);
     RunFor(election_timeout_ * 3);
     RunScript(leader, [this](LoadClient& client) { LogEmptyDeletes(client, settings_); });
     ChangeLinks(absent, &Network::Mend);
-    load_.StartLocalReads(world_.node(absent).addresses().client.ToString());
+    load_.StartLocalReads(cluster_.node(absent).addresses().client.ToString());
     RunFor(election_timeout_ * 3 +
            Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);
     AwaitClients();
     AwaitRecovery();
-    fault_free.EndDisturbance(world_.now());
+    fault_free.EndDisturbance(cluster_.now());
   }
   RunScript(members_.front(),
             [this](LoadClient& client) { DeleteAndWriteAgain(client, settings_); });
@@ -603,7 +643,7 @@ void Saturation::CheckFullIndex() {
 void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
   // The versions that an entry erases, and the bytes of a maintenance step, do not shrink with the machine's speed.
   for (const NodeId id : members_) {
-    world_.node(id).machine().latency.MakePerfect();
+    cluster_.node(id).machine().latency.MakePerfect();
   }
   if (settings_.filling_key_bytes != 0) {
     RunFor(election_timeout_ * 30);  // a slow step may have begun
@@ -611,7 +651,7 @@ void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
   }
   load_.StartDeletingAll();
   AwaitClients();
-  if (!world_.Settled()) {
+  if (!cluster_.Settled()) {
     AwaitRecovery();  // a snapshot that is being sent pins its value files
   }
   RunFor(election_timeout_ * 10);
@@ -619,10 +659,10 @@ void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
     const Usage usage = UsageOf(id);
     const auto check = [&](const char* what, std::uint64_t Usage::*amount, std::uint64_t margin) {
       if (usage.*amount > before.at(id).*amount + margin) {
-        Fail("steady-usage", world_.node(id), "has ", usage.*amount, " ", what,
+        Fail("steady-usage", cluster_.node(id), "has ", usage.*amount, " ", what,
              " after all keys of the saturated phase were deleted, but had ", before.at(id).*amount,
              " before it",
-             amount == &Usage::heap_bytes ? DescribeLargestUses(*world_.node(id).machine().heap())
+             amount == &Usage::heap_bytes ? DescribeLargestUses(*cluster_.node(id).machine().heap())
                                           : "");
       }
     };
@@ -631,10 +671,10 @@ void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
     check("bytes of memory", &Usage::heap_bytes,
           static_cast<std::uint64_t>(settings_.memory_bytes / 8 + cache_bytes));
     check("bytes of value files", &Usage::value_file_bytes,
-          4 * world_.node(id).config().checkpoint_bytes + (1 << 20));
+          4 * cluster_.node(id).config().checkpoint_bytes + (1 << 20));
     check("bytes in the ledger's account for data", &Usage::data_account, 4 << 10);
-    if (const auto names = world_.node(id).disk().ListDeletedOpenFiles(); !names.empty()) {
-      Fail("steady-usage", world_.node(id), "is at rest, but keeps the deleted file ",
+    if (const auto names = cluster_.node(id).disk().ListDeletedOpenFiles(); !names.empty()) {
+      Fail("steady-usage", cluster_.node(id), "is at rest, but keeps the deleted file ",
            names.front(), " open");
     }
   }

@@ -17,14 +17,14 @@
 
 namespace lockstep::sim {
 
-class World;
+class Cluster;
 
 class Saturation final : private NodeListener {
  public:
   // REQUIRES: the world is at rest, and has a leader. This must live as long as its nodes run.
-  Saturation(World& world, Scheduler& scheduler, const Random& random);
+  Saturation(Cluster& cluster, Scheduler& scheduler, const Random& random);
 
-  // Throws as World::Run() does.
+  // Throws as Cluster::Run() does.
   void Run();
 
  private:
@@ -43,6 +43,7 @@ class Saturation final : private NodeListener {
   void RunFor(Duration time);
   void AwaitClients();
   void RunScript(NodeId member, std::function<void(LoadClient&)> script);
+  void RunRound(std::int64_t round);
   void RunRounds();
   void RunWriteContests();
   // See Settings::repeats_faults. The same member leads afterwards.
@@ -55,7 +56,8 @@ class Saturation final : private NodeListener {
   Usage UsageOf(NodeId id) const;
   void CheckShares() const;
   void CheckLevelsOff(const SimNode& node, const std::vector<Usage>& rounds) const;
-  void CheckLeaks(const SimNode& node) const;
+  void FindSuspectedLeaks(const SimNode& node);
+  void ConfirmLeaks();
   // Returns its size, or 0.
   static std::size_t FindGrowingArray(const std::vector<Usage>& rounds);
   void CheckCatchUp();
@@ -71,15 +73,16 @@ class Saturation final : private NodeListener {
   // The time of one put on the slowest of link, disk and CPU.
   Duration TimePerPut() const;
 
-  World& world_;
+  Cluster& cluster_;
   const Settings& settings_;
   const Duration election_timeout_;
   const std::vector<NodeId> members_;
   Load load_;
   const Random crowd_random_;
-  std::size_t terms_ = 0;       // with a leader, until the last fault
-  std::set<NodeId> restarted_;  // by a repeated fault
-  std::set<Index> snapshots_;   // that were sent
+  std::size_t terms_ = 0;                             // with a leader, until the last fault
+  std::map<NodeId, std::set<std::size_t>> suspects_;  // the sizes of blocks that may leak
+  std::set<NodeId> restarted_;                        // by a repeated fault
+  std::set<Index> snapshots_;                         // that were sent
 };
 
 }  // namespace lockstep::sim

@@ -33,9 +33,10 @@ MAY_USE = {
 LAYERS = {
     'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine',
             'check/model', 'check/api', 'check/judge', 'check', 'check/raft', 'check/kv', 'check/storage',
-            'check/membership', 'check/liveness', 'report', 'drills', 'drills/switchover',
+            'check/membership', 'check/liveness', 'report', 'drills',
             'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'load', 'program',
-            'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
+            'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'world/procedures',
+            'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/port', 'node/etcd_files', 'node/inspect', 'node/datadir',
                'node/runtime', 'node/auth', 'node/standby', 'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',

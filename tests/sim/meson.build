@@ -42,7 +42,7 @@ sim_tests = {
   'saturation' : ['world/index_memory_test.cc', 'world/saturation_test.cc'],
   'allocations' : ['world/allocations_test.cc'],
   'fields' : ['plan/fields_test.cc'],
-  'membership' : ['world/deployment_test.cc', 'world/membership_test.cc'],
+  'membership' : ['world/administrator_test.cc', 'world/procedures_test.cc', 'world/membership_test.cc'],
   'api_coverage' : ['workload/api_coverage_test.cc'],
   # These fork, so nothing else is in their process.
   'search' : ['hunt/hunt_test.cc', 'hunt/shrink_test.cc', 'hunt/spare_capacity_test.cc',

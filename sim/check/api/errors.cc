@@ -38,6 +38,7 @@ constexpr ErrorRow kErrorRows[] = {
     {ApiError::kTooManyRequests, StatusCode::kResourceExhausted, "too many requests", Detail::OVERLOADED},
     {ApiError::kTooManyRequests, StatusCode::kUnavailable, "too many requests: log in again", Detail::OVERLOADED},
     {ApiError::kNotCapable, StatusCode::kFailedPrecondition, "not capable", Detail::NOT_READY},
+    {ApiError::kNotActive, StatusCode::kUnavailable, "this cluster is a standby or is fenced: see 'lockstepctl standby status'", Detail::NOT_READY, Detail::NOT_ACTIVE},
     {ApiError::kResponseTooLarge, StatusCode::kResourceExhausted, "the answer is too large: ask for less*", Detail::INVALID, Detail::RESPONSE_TOO_LARGE},
     {ApiError::kNoSpace, StatusCode::kResourceExhausted, "mvcc: database space exceeded", Detail::NO_SPACE},
     {ApiError::kNoSpace, StatusCode::kResourceExhausted, "no space to defragment*", Detail::NO_SPACE},
@@ -118,6 +119,7 @@ StatusCode NativeCodeOf(const ErrorRow& row) {
          : row.kind == Detail::UNKNOWN    ? StatusCode::kUnknown
          : row.kind == Detail::DROPPED    ? StatusCode::kAborted
          : row.kind == Detail::NOT_LEADER ? StatusCode::kUnavailable
+         : row.kind == Detail::NOT_READY  ? StatusCode::kFailedPrecondition
          : row.kind == Detail::OVERLOADED ? StatusCode::kResourceExhausted
                                           : row.code;
 }

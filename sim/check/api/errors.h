@@ -26,6 +26,7 @@ enum class ApiError : std::uint8_t {
   kDiskStalled,
   kTooManyRequests,
   kNotCapable,
+  kNotActive,
   kResponseTooLarge,
   // The request had no effect, because of its content, its sender or the data.
   kNoSpace,

@@ -263,7 +263,8 @@ void OpenSession(ApiStep& step, const v1::OpenSessionRequest& request,
   step.RequirePermission({{Need::kUser}});
   step.ExpectResult<kv::SessionOpened>();
   response.mutable_header()->clear_revision();
-  response.set_session_id(step.after.index.value);
+  response.set_session_id(step.after.index.value +
+                          step.after.reference.ScalarsAt(step.after.index).number_offset);
   for (const kv::SessionInfo& each : step.after.reference.sessions()) {
     step.Expect(each.id.value != response.session_id() ||
                     each.time_to_live.ns / 1'000'000 == request.time_to_live_ms(),

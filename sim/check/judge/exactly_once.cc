@@ -60,9 +60,15 @@ void ExactlyOnce::Committed(const CanonicalLog& canonical, SimTime now) {
 
 void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine) const {
   const Index applied = machine.applied_index();
-  for (Index index = std::max(before.Next(), reference_.base()); index <= applied;
-       index = index.Next()) {
-    for (const ModelStore::Change& change : reference_.ChangesBy(index)) {
+  // The keys of a standby that loads a snapshot belong to no revision. All of them are compared when it has finished.
+  const auto is_seeding = [this](Index index) {
+    return reference_.ModeAt(index) == kv::ClusterMode::kSeeding;
+  };
+  for (Index index = std::max(before.Next(), reference_.base());
+       index <= applied && !is_seeding(applied); index = index.Next()) {
+    for (const ModelStore::Change& change : is_seeding(index.Previous()) && !is_seeding(index)
+                                                ? std::span(reference_.store().changes())
+                                                : reference_.ChangesBy(index)) {
       const std::string& key = change.key;
       const std::optional<kv::KeyValue> expected = reference_.At(key, applied);
       std::optional<kv::KeyValue> held;

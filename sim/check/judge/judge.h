@@ -155,6 +155,10 @@ class Judge {
     const auto found = keep_alives_.find(lease);
     return found == keep_alives_.end() ? SimTime() : found->second;
   }
+  std::size_t LeasesKeptAliveSince(SimTime time) const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        keep_alives_, [time](const auto& each) { return each.second >= time; }));
+  }
   std::size_t terms_led() const { return election_safety_.terms_led(); }
 
  private:

@@ -208,6 +208,10 @@ class AuditChecker : public Checker {
   std::vector<std::string> Expected(Index index) const {
     const Reference::Sender& sender = reference().SenderAt(index);
     std::vector<std::string> expected;
+    if (reference().ModeAt(index) != kv::ClusterMode::kActive &&
+        !reference().ChangesBy(index).empty()) {
+      return expected;  // the source has recorded who made these changes
+    }
     for (const ModelStore::Change& change : reference().ChangesBy(index)) {
       const std::string action = change.id.revision <= sender.revision_after_expiries
                                      ? " expire"

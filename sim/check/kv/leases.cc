@@ -374,8 +374,11 @@ class LatenessChecker : public Checker {
 
   void Count(const SimNode& node, Duration passed) {
     const auto& leases = reference().store().leases();
+    // A standby or a fenced cluster lets no lease expire.
+    const bool is_active = reference().mode() == kv::ClusterMode::kActive;
     std::erase_if(ages_, [&](const auto& each) {
-      return !leases.contains(each.first) || leases.at(each.first).entry != each.second.entry;
+      return !is_active || !leases.contains(each.first) ||
+             leases.at(each.first).entry != each.second.entry;
     });
     for (const auto& [machine, calls] : calls_) {
       for (const auto& [request, lease] : calls) {

@@ -84,10 +84,12 @@ class ClusterTimeChecker : public Checker {
   }
 
  private:
-  static void CheckClusterTime(const SimNode& node) {
+  void CheckClusterTime(const SimNode& node) const {
     const raft::Log& log = RaftOf(node).log();
+    // A recovered cluster continues the time of the old one.
     if (log.last_time().value >
-        ClockReadingMax(node.now().ns, node.config().raft.clock_drift_ppm)) {
+        reference().ScalarsAt(reference().base()).time.value +
+            ClockReadingMax(node.now().ns, node.config().raft.clock_drift_ppm)) {
       Fail("lease-expiry", node, "stamped index ", log.last_index(), " with cluster time ",
            log.last_time().value / kMillion, " ms, but only ", node.now().ns / kMillion,
            " ms have passed");

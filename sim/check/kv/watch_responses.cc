@@ -76,6 +76,7 @@ struct WatchResponseChecker::Context {
   const ModelStore& store;
   std::uint64_t memory_bytes;
   const std::map<WatchStreamId, Stream>& streams;
+  bool was_fenced;
 
   // A node guarantees 1/32 of its memory to watches, with the sizes of the manual.
   bool HasManyWatches(const CreateWatch& added) const {
@@ -135,13 +136,42 @@ void WatchResponseChecker::Responded(NodeId node, const WatchResponse& response,
     return;  // the stream has closed
   }
   stream->second.sent_bytes += response.bytes;
-  const Context context{node, response.stream, compacted, store, memory_bytes, streams_};
+  const Context context{node,         response.stream, compacted,  store,
+                        memory_bytes, streams_,        was_fenced_};
   std::visit(
       [&](const auto& body) {
         context.CheckRevision(body.revision);
         Check(stream->second, body, context);
       },
       response.said);
+  SetClusterState(was_fenced_, has_replaced_history_);
+}
+
+void WatchResponseChecker::SetClusterState(bool was_fenced, bool has_replaced_history) {
+  was_fenced_ = was_fenced;
+  has_replaced_history_ = has_replaced_history;
+  if (!was_fenced && !has_replaced_history) {
+    return;
+  }
+  for (auto& [number, stream] : streams_) {
+    for (auto& [id, watch] : stream.watches) {
+      watch.meets_fence = watch.meets_fence || (was_fenced && !watch.request.outlasts_fence);
+      watch.loses_history = watch.loses_history || has_replaced_history;
+    }
+  }
+}
+
+void WatchResponseChecker::CheckFenceEndsWatches(NodeId node) {
+  for (auto& [number, stream] : streams_) {
+    for (auto& [id, watch] : stream.watches) {
+      if (watch.meets_fence && !watch.is_compacted && std::exchange(watch.must_end, true)) {
+        throw Violation("standby",
+                        absl::StrCat("on node ", node.value, ", ", WatchName(number, id),
+                                     " stays open, but must end because its cluster is fenced"),
+                        {WatchEvidence(node, number, id)});
+      }
+    }
+  }
 }
 
 void WatchResponseChecker::MayFallBehind() {
@@ -178,16 +208,20 @@ void WatchResponseChecker::Check(Stream& stream, const WatchCreated& body, const
   const CreateWatch request = stream.creating.front();
   stream.creating.pop_front();
   const Revision sent = request.start == Revision() ? body.revision : request.start.Previous();
-  stream.watches.emplace(body.id, Watch{.request = request,
-                                        .sent = sent,
-                                        .reported = sent,
-                                        .keeps_up = request.start == Revision()});
+  stream.watches.emplace(
+      body.id, Watch{.request = request,
+                     .sent = sent,
+                     .reported = sent,
+                     .keeps_up = request.start == Revision(),
+                     .loses_history = IsOfOldCluster(request.start, body.revision, context.store)});
 }
 
 void WatchResponseChecker::Check(Stream& stream, const WatchRefused& body, const Context& context) {
   const auto has_reason = [&](const CreateWatch& request) {
     const std::string& end = request.keys.end;
-    return (body.reason == WatchRefused::Reason::kDenied && MayBeDenied(request)) ||
+    return (body.reason == WatchRefused::Reason::kDenied &&
+            (body.denial == Reason::kNotActive ? context.was_fenced && !request.outlasts_fence
+                                               : MayBeDenied(request))) ||
            (body.reason == WatchRefused::Reason::kNoSuchRevision &&
             static_cast<std::int64_t>(request.start.value) < 0) ||
            (body.reason == WatchRefused::Reason::kTooMany &&
@@ -252,7 +286,8 @@ void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& body,
                                  const Context& context) {
   const auto found = stream.watches.find(body.id);
   if (body.denial.has_value() && found != stream.watches.end() &&
-      MayBeDenied(found->second.request)) {
+      (body.denial == Reason::kNotActive ? found->second.meets_fence
+                                         : MayBeDenied(found->second.request))) {
     stream.watches.erase(found);
     return;
   }
@@ -265,8 +300,10 @@ void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& body,
     stream.watches.erase(found);
     return;
   }
-  if (found != stream.watches.end() && found->second.sent.Next() < body.compacted &&
-      MayExceedMemory(body.compacted.Previous(), context.store, context.memory_bytes)) {
+  if (found != stream.watches.end() &&
+      (found->second.loses_history ||
+       (found->second.sent.Next() < body.compacted &&
+        MayExceedMemory(body.compacted.Previous(), context.store, context.memory_bytes)))) {
     found->second.is_compacted = true;
     return;
   }

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/kv/machine/revision_skip.h"
 #include "core/types.h"
 #include "core/watch.h"
 #include "sim/base/violation.h"
@@ -33,6 +34,13 @@ class WatchResponseChecker {
   // is called, as it is when the node skips revisions.
   void MayFallBehind();
 
+  // Sets what the node's cluster has been since the last call. A fence ends watches. Seeding and a promotion replace the
+  // history, and cancel them as compacted.
+  void SetClusterState(bool was_fenced, bool has_replaced_history);
+
+  // Throws Violation if a client's watch is left that the last call has seen too. REQUIRES: the node is fenced.
+  void CheckFenceEndsWatches(NodeId node);
+
   // Throws Violation if a watch that wants progress notifications would have to resume before `compacted`,
   // unless events are still to be sent to it.
   void CheckResumable(NodeId node, Revision compacted, const ModelStore& store) const;
@@ -44,6 +52,9 @@ class WatchResponseChecker {
     Revision reported;          // the revision of the last event or progress notification
     bool is_compacted = false;  // canceled by a compaction
     bool keeps_up = false;      // no compaction may cancel it
+    bool meets_fence = false;
+    bool must_end = false;
+    bool loses_history = false;
   };
   struct Stream {
     std::deque<CreateWatch> creating;
@@ -60,6 +71,8 @@ class WatchResponseChecker {
   static void Check(Stream& stream, const WatchProgress& body, const Context& context);
 
   std::map<WatchStreamId, Stream> streams_;
+  bool was_fenced_ = false;
+  bool has_replaced_history_ = false;
 };
 
 // ---- Descriptions for the trace and for violations. Evidence identifies a trace event for the report to highlight.
@@ -71,6 +84,12 @@ std::string WatchName(WatchStreamId stream, WatchId watch);
 
 inline Evidence WatchEvidence(NodeId node, WatchStreamId stream, WatchId watch) {
   return {.kind = Evidence::Kind::kWatch, .node = node, .operation = stream.value, .watch = watch};
+}
+
+// Whether a cluster that has skipped revisions, and is at `current`, may take the start of a watch for a revision of its
+// predecessor (docs/operate/restore.md).
+inline bool IsOfOldCluster(Revision start, Revision current, const ModelStore& store) {
+  return store.compacted().value >= kv::kRevisionsSkipped && start.value > current.value + 100'000;
 }
 
 // Identifies a watch event.

@@ -34,6 +34,10 @@ class WatchChecker : public Checker {
     const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
                                  HasTinyWindow(node) || context_.settings.paused_watchers != 0 ||
                                  HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
+    if (HasReference(node) && reference().WasInactiveSince({})) {
+      NoteModes(node.replica().machine().applied_index());
+    }
+    state_.applied = node.replica().machine().applied_index();
     for (const WatchResponse& response : effects.watch_answers) {
       const std::uint64_t unread = std::exchange(state_.unread[response.stream],
                                                  state_.unread[response.stream] + response.bytes);
@@ -62,12 +66,33 @@ class WatchChecker : public Checker {
     if (!HasTinyWindow(node) &&
         context_.fault_free.HasLasted(node.now() - compacted_at_, node.now()) && IsChecked(node)) {
       state_.responses.CheckResumable(node.id(), state_.compacted, reference().store());
+      if (reference().ModeAt(state_.applied) == kv::ClusterMode::kFenced) {
+        state_.responses.CheckFenceEndsWatches(node.id());
+      }
     }
     state_.compacted = node.replica().machine().store().history().compacted();
     compacted_at_ = node.now();
   }
 
  private:
+  // Covers the states from the last step up to the entry after `applied`, which may be partly applied.
+  void NoteModes(Index applied) {
+    bool was_fenced = false;
+    bool has_replaced_history = false;
+    for (Index index = std::min(state_.applied, applied);
+         index <= std::min(applied.Next(), reference().last_index()); index = index.Next()) {
+      const kv::ClusterMode mode = reference().ModeAt(index);
+      const bool is_promotion =
+          mode == kv::ClusterMode::kActive && index > Index() &&
+          reference().ModeAt(index.Previous()) != mode &&
+          reference().RevisionAt(index) != reference().RevisionAt(index.Previous());
+      was_fenced = was_fenced || mode == kv::ClusterMode::kFenced;
+      has_replaced_history =
+          has_replaced_history || mode == kv::ClusterMode::kSeeding || is_promotion;
+    }
+    state_.responses.SetClusterState(was_fenced, has_replaced_history);
+  }
+
   static bool HasTinyWindow(const SimNode& node) {
     return node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;
   }
@@ -80,6 +105,7 @@ class WatchChecker : public Checker {
     WatchResponseChecker responses;
     std::map<WatchStreamId, std::uint64_t> unread;
     bool keeps_history = false;  // at the last step
+    Index applied;               // likewise
     Revision compacted;          // as of compacted_at_
   };
   State state_;

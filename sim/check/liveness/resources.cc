@@ -254,6 +254,7 @@ class SizeChecker : public Checker {
       CheckBound(node, "waiting keep-alives", lease_calls, 0);
     }
     CheckBound(node, "renewals in memory", lease_renewals, reference().lease_history().size());
+    CheckRenewalsAreTrimmed(node, lease_renewals);
     CheckBound(node, "digests", digests, 3 * 16);
     CheckBound(node, "history retention marks", retention_marks, 102);
     CheckBound(node, "watch streams", watch_streams, state_.watch_streams.size());
@@ -339,7 +340,7 @@ class SizeChecker : public Checker {
     if (limit == 0 || history.past_bytes() <= limit || history.is_sweeping() ||
         history.compacted() >= machine.revision() || raft.role() != Role::kLeader ||
         due.term != raft.current_term() || due.after != history.compacted() ||
-        reference().auth().AlarmRefuses(kv::Compact{}).has_value()) {
+        reference().auth().HasCorruptAlarm() || reference().mode() == kv::ClusterMode::kFenced) {
       due = {raft.current_term(), history.compacted()};
     } else if (due.checked < due.deadline) {
       due.checked = raft.now();
@@ -348,6 +349,23 @@ class SizeChecker : public Checker {
     } else if (machine.applied_index() > due.last_index) {
       CheckBound(node, "entries that overtook a compaction",
                  machine.applied_index().value - due.last_index.value, 8);
+    }
+  }
+
+  // A renewal is in the log after a window, and then leaves the memory. Two samples skip those that are in flight.
+  void CheckRenewalsAreTrimmed(const SimNode& node, std::uint64_t renewals) {
+    const Duration rest = RestTime(context_.settings);
+    if (node.now() < state_.renewals_checked + rest) {
+      return;
+    }
+    state_.renewals_checked = node.now();
+    const Duration span = node.config().bounds.renewal_window * 2 + rest;
+    const std::uint64_t recent =
+        context_.fault_free.HasLasted(span, node.now()) && RaftOf(node).leader() != NodeId()
+            ? judge_.LeasesKeptAliveSince(node.now() + (Duration() - span))
+            : renewals;
+    if (std::exchange(state_.has_old_renewals, renewals > recent)) {
+      CheckBound(node, "renewals in memory", renewals, recent);
     }
   }
 
@@ -376,6 +394,8 @@ class SizeChecker : public Checker {
     Revision compacted = {};  // the last compaction that was checked
     Index match_before_input = {};
     DueCompaction compaction = {};
+    SimTime renewals_checked = {};
+    bool has_old_renewals = false;
     std::uint64_t command_bytes_max = 64;  // at first, for the leader's own commands
   };
 

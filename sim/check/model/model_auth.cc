@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "core/kv/command/requests.h"
+#include "core/kv/standby/codec.h"
 #include "core/state_machine.h"
 
 namespace lockstep::sim {
@@ -66,6 +67,9 @@ bool HasPut(const kv::Transaction& transaction) {
 }  // namespace
 
 bool AddsData(const kv::Command& command) {
+  if (const auto* const standby = std::get_if<kv::StandbyCommand>(&command)) {
+    return kv::SizeOfPuts(*standby).count > 0;
+  }
   const auto* const transact = std::get_if<kv::Transact>(&command);
   return transact != nullptr ? transact->invocation.has_value() || HasPut(transact->transaction)
                              : std::holds_alternative<kv::GrantLease>(command);

@@ -59,6 +59,7 @@ struct ModelAuth {
   bool Covers(const std::string& user, const Need& need) const;
   Error Denies(const kv::Credentials& sender, const Needs& needs) const;
   Error AlarmRefuses(const kv::Command& command) const;
+  bool HasCorruptAlarm() const { return AlarmRefuses(kv::Compact{}).has_value(); }
 
   Error Execute(const kv::AuthChange& change);
   Error Execute(const kv::LogIn& log_in, Index index, ClusterTime now);

@@ -362,6 +362,28 @@ void ModelStore::Add(const std::string& key, std::optional<KeyValue> key_value) 
   ++next_.sub;
 }
 
+void ModelStore::Replicate(Revision revision, const std::string& key,
+                           std::optional<KeyValue> key_value) {
+  if (std::exchange(revision_, revision) != revision) {
+    next_ = {revision, 0};
+  }
+  Add(key, std::move(key_value));
+}
+
+void ModelStore::Erase(const std::string& key) {
+  if (keys_.contains(key)) {
+    Begin();
+    Add(key, std::nullopt);
+    changes_.back().is_erasure = true;
+  }
+}
+
+bool ModelStore::MayErase(const std::string& key) const {
+  const auto found = changes_of_.find(key);
+  const Change* const last = found == changes_of_.end() ? nullptr : &changes_[found->second.back()];
+  return last == nullptr || last->is_erasure || last->id.revision <= compacted_;
+}
+
 void ModelStore::End() {
   if (next_.sub > 0) {
     revision_ = next_.revision;
@@ -434,7 +456,7 @@ kv::CommandResult ModelStore::Execute(const kv::GrantLease& command, Index index
   LeaseId lease = command.lease;
   if (lease == LeaseId()) {
     // Any free ID is valid, but the model must choose the same one as the replicas.
-    kv::Hasher hasher(index.value);
+    kv::Hasher hasher(index.value + number_offset);
     do {
       lease = {hasher.Number(now.value).Finish() & std::numeric_limits<std::int64_t>::max()};
     } while (lease == LeaseId() || leases_.count(lease) != 0);

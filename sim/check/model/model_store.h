@@ -28,12 +28,15 @@ class ModelStore {
     kv::RowId id;  // the revision, and the change's position in it
     std::string key;
     std::optional<kv::KeyValue> key_value;  // nullopt for a delete
+    bool is_erasure = false;                // a standby has dropped the key, and no watch sees that
   };
   struct Lease {
     Duration time_to_live;
     ClusterTime renewed;
     Index entry;  // the last kv::GrantLease or kv::RenewLease
     std::uint64_t owner = 0;
+
+    friend bool operator==(const Lease&, const Lease&) = default;
   };
   using Keys = std::map<std::string, kv::KeyValue>;
 
@@ -57,6 +60,18 @@ class ModelStore {
   std::vector<std::pair<LeaseId, Lease>> ExpireLeases(const std::vector<LeaseId>& candidates,
                                                       ClusterTime now);
 
+  // ---- For a standby
+
+  // Adds the next change, as another cluster has it. `key_value` is nullopt for a delete.
+  void Replicate(Revision revision, const std::string& key, std::optional<kv::KeyValue> key_value);
+  // Removes the key from the next revision on.
+  void Erase(const std::string& key);
+  // Whether the key has not changed since the compaction.
+  bool MayErase(const std::string& key) const;
+  std::map<LeaseId, Lease>& mutable_leases() { return leases_; }
+  // Is added to an entry's index when an ID is derived from it.
+  std::uint64_t number_offset = 0;
+
   std::variant<kv::RangeResult, Reason> Read(const kv::Range& range) const;
   // Reads the range, even at a compacted revision. Uses `revision` if the range specifies none.
   kv::RangeResult Select(const kv::Range& range, Revision revision) const;
@@ -75,8 +90,9 @@ class ModelStore {
   // Whether a replica's history has the change until it is compacted. For the revision at which the history was
   // enabled, it has only the keys that existed then.
   bool IsKnown(const Change& change) const {
-    return change.id.revision != history_start_ ||
-           (change.key_value && change.key_value == Find(change.key, history_start_));
+    return !change.is_erasure &&
+           (change.id.revision != history_start_ ||
+            (change.key_value && change.key_value == Find(change.key, history_start_)));
   }
   const Keys& keys() const { return keys_; }
   Keys At(Revision revision) const;

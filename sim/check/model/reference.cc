@@ -58,6 +58,7 @@ void Reference::SetClusterVersion(std::uint32_t version) {
 void Reference::Apply(const raft::Entry& entry) {
   CORE_ASSERT(entry.index == last_index().Next());
   now_ = entry.time;
+  term_ = entry.term;
   // Expiries precede the entry, whatever its kind.
   sessions_.Advance(now_);
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
@@ -80,7 +81,8 @@ void Reference::Apply(const raft::Entry& entry) {
     }
   }
   revisions_.back() = store_.revision();
-  scalars_.push_back({now_, store_.compacted()});
+  scalars_.push_back({now_, store_.compacted(), mode(), store_.number_offset});
+  last_inactive_ = mode() == kv::ClusterMode::kActive ? last_inactive_ : entry.index;
   if (auth_ != auth()) {
     auth_history_.emplace(entry.index, auth_);
   }
@@ -141,6 +143,9 @@ kv::CommandResult Reference::ExecuteIfPermitted(const kv::Command& command, Inde
       transact && is_foreign(transact->session)) {
     return Reason::kUnknownSession;
   }
+  if (IsRefusedAsInactive(command)) {
+    return Reason::kNotActive;
+  }
   if (const auto refusal = auth_.AlarmRefuses(command)) {
     return *refusal;
   }
@@ -175,8 +180,9 @@ kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
     return kv::AlarmSet{was_active, revision()};
   }
   if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
-    session_users_[{index.value}] = auth_.NameOf(sender_);
-    return sessions_.Open(SessionId{index.value}, *open);
+    const SessionId session{index.value + store_.number_offset};
+    session_users_[session] = auth_.NameOf(sender_);
+    return sessions_.Open(session, *open);
   }
   if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
     return sessions_.Close(close->session);
@@ -206,6 +212,9 @@ kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
     ExpireLeases(expire->leases, index);
     senders_.back().revision_after_expiries = revision();
     return kv::LeaseRevoked{revision()};
+  }
+  if (const auto* standby = std::get_if<kv::StandbyCommand>(&command)) {
+    return ExecuteAtStandby(*standby, index);
   }
   return ExecuteOnce(std::get<kv::Transact>(command), index);
 }

@@ -5,6 +5,7 @@
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -13,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/format/tables.h"
 #include "core/kv/types.h"
 #include "core/raft/message.h"
 #include "core/types.h"
@@ -59,6 +61,10 @@ class Reference {
   const ModelAuth& auth() const { return auth_history_.rbegin()->second; }
   // Every auth state so far, by the index of the entry that produced it.
   const std::map<Index, ModelAuth>& auth_history() const { return auth_history_; }
+  bool HasHadCorruptAlarm() const {
+    return std::ranges::any_of(auth_history_,
+                               [](const auto& each) { return each.second.HasCorruptAlarm(); });
+  }
   Revision revision() const { return store_.revision(); }
   Index last_index() const { return {base_.value + results_.size() - 1}; }
 
@@ -77,8 +83,14 @@ class Reference {
   struct Scalars {
     ClusterTime time;
     Revision compacted;
+    kv::ClusterMode mode = kv::ClusterMode::kActive;
+    std::uint64_t number_offset = 0;
   };
   const Scalars& ScalarsAt(Index index) const { return scalars_[PositionOf(index)]; }
+  kv::ClusterMode mode() const { return standby_.mode; }
+  kv::ClusterMode ModeAt(Index index) const { return ScalarsAt(std::max(index, base_)).mode; }
+  // Whether the cluster was a standby or fenced after the entry at `index`, or after a later one.
+  bool WasInactiveSince(Index index) const { return last_inactive_ >= std::max(index, Index{1}); }
   // For each lease, its state after each grant and renewal, and nullopt after its revocation or expiry.
   using LeaseHistory = std::map<LeaseId, std::map<Index, std::optional<ModelStore::Lease>>>;
   const LeaseHistory& lease_history() const { return lease_history_; }
@@ -128,10 +140,23 @@ class Reference {
   kv::CommandResult Transact(const kv::Transaction& transaction, Index index);
   kv::CommandResult Execute(const kv::Command& command, Index index);
   kv::CommandResult ExecuteOnce(const kv::Transact& command, Index index);
+  // In reference_standby.cc.
+  bool IsRefusedAsInactive(const kv::Command& command) const;
+  kv::CommandResult ExecuteAtStandby(const kv::StandbyCommand& command, Index index);
+  std::optional<Reason> SetStandbyState(const kv::StandbyCommand& command, Index index);
+  std::optional<Reason> Replicate(const kv::StandbyCommand& command, Index index);
+  std::optional<Reason> ApplyChanges(const std::string& data, Index index);
+  bool ContinuesHistory(std::span<const kv::KeyRowView> changes) const;
+  void CopyLease(const kv::GrantLease& lease, Index index);
+  void CopyUsers(const kv::AuthRows& rows);
 
   Index base_;
   std::uint32_t cluster_version_ = 1;
   ClusterTime now_;  // the time of the last entry
+  Term term_;        // likewise
+  kv::StandbyState standby_;
+  std::vector<std::string> staged_;  // fragments of a revision
+  Index last_inactive_;
   ModelStore store_;
   std::optional<ModelMachine> machine_;
   ModelSessions sessions_;

@@ -151,6 +151,9 @@ std::string FieldsOf(const FaultRow& row) {
                                   RangeOf(row.amount.min, row.amount.max),
                                   row.amount.is_optional ? ", optional)" : ")"));
   }
+  if (row.to) {
+    fields.emplace_back(row.is_drill ? "`to` (optional)" : "`to`");
+  }
   return absl::StrJoin(fields, ", ");
 }
 
@@ -160,7 +163,10 @@ std::string PlanReferencePage() {
   std::string page = absl::StrCat(kIntroduction, kFaults);
   for (const FaultRow& row : FaultRows()) {
     absl::StrAppend(&page, "| `", row.name, "` | ", FieldsOf(row), " | ",
-                    row.is_drill ? "Drill: " : "", row.help,
+                    row.is_drill                        ? "Drill: "
+                    : row.step != FaultRow::Step::kNone ? "[Step](procedures.md): "
+                                                        : "",
+                    row.help,
                     row.is_beyond_model ? " Beyond the [fault model](../fault-model.md)." : "",
                     " |\n");
   }

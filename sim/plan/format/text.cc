@@ -57,6 +57,15 @@ std::uint64_t ReadGroup(const std::string& text) {
   return group;
 }
 
+std::uint16_t ReadCluster(const std::string& text) {
+  const auto number = ReadNumber(text);
+  if (number < 1 || number > kNamedClustersMax) {
+    throw BadLine{
+        absl::StrCat("clusters are numbered from 1 to ", kNamedClustersMax, ", not ", text)};
+  }
+  return static_cast<std::uint16_t>(number);
+}
+
 Probe ReadProbe(const std::string& name) {
   for (std::size_t i = 0; i < kProbeCount; ++i) {
     if (NameInPlans(static_cast<Probe>(i)) == name) {
@@ -97,6 +106,10 @@ Fault ReadFault(const LineWords& words) {
   const FaultRow row = FaultRowNamed(words[2]);
   Fault fault{.at = SimTime{} + ReadDuration(words[1]), .kind = row.kind};
   Arguments arguments(words, 3);
+  fault.cluster = ReadCluster(arguments.TakeOr("cluster", "1"));
+  if (row.to && arguments.Has("to")) {
+    fault.to = ReadCluster(arguments.Take("to"));
+  }
   if (row.node) {
     fault.node = ReadNode(arguments.Take("node"));
   }
@@ -136,6 +149,7 @@ PlannedOperation ReadOperation(LineWords words) {
   Arguments arguments(words, 2);
   PlannedOperation operation{.at = SimTime{} + ReadDuration(words[1]), .action = action};
   operation.client = ReadNumber(arguments.Take("client"));
+  operation.cluster = ReadCluster(arguments.TakeOr("cluster", "1"));
   if (operation.action == ClientAction::kApplication) {
     operation.name = arguments.Take("action");
     operation.variant = ReadNumber(arguments.Take("variant"));
@@ -286,13 +300,66 @@ std::string OutOfRangeError(const char* what, std::int64_t min, std::int64_t max
   return absl::StrCat(what, " is ", is, ", not between ", min, " and ", max);
 }
 
-bool IsNode(const Plan& plan, std::uint64_t id) {
-  return id >= 1 && id <= static_cast<std::uint64_t>(plan.settings.nodes);
+// Whether a line of the plan creates the cluster with lockstepd's defaults, instead of the plan's settings.
+bool IsDeployed(const Plan& plan, std::uint16_t cluster) {
+  return std::ranges::any_of(plan.faults, [cluster](const Fault& fault) {
+    return fault.kind == FaultKind::kDeploy ? fault.cluster == cluster
+                                            : RowOf(fault.kind).is_drill && fault.to == cluster;
+  });
+}
+
+std::int64_t MachinesOf(const Plan& plan, std::uint16_t cluster) {
+  return cluster != 1 && IsDeployed(plan, cluster) ? kDeployedMachinesMax : plan.settings.nodes;
+}
+
+bool IsNode(const Plan& plan, std::uint64_t id, std::uint16_t cluster = 1) {
+  return id >= 1 && std::cmp_less_equal(id, MachinesOf(plan, cluster));
+}
+
+std::string ValidateClusters(const Plan& plan, const Fault& fault) {
+  const FaultRow& row = RowOf(fault.kind);
+  if ((fault.cluster != 1 || fault.to != 0 || row.step != FaultRow::Step::kNone) &&
+      (plan.settings.application != nullptr || plan.settings.upgrade != 0 ||
+       plan.settings.saturated_rounds != 0 || HasCustomBounds(plan.settings))) {
+    return "a plan with several clusters has no application, upgrade, saturated phase, or bounds "
+           "of sessions and replies";
+  }
+  if (fault.to == 1 || fault.to == fault.cluster ||
+      (fault.kind == FaultKind::kReplaceCluster && fault.to == 0)) {
+    return "to= must name another cluster, from 2 on";
+  }
+  if (row.step == FaultRow::Step::kOfVolumes) {
+    return fault.cluster == 1 ? "it needs cluster=N, from 2 on" : "";
+  }
+  const bool is_deployed = fault.cluster != 1 && IsDeployed(plan, fault.cluster);
+  if (row.step == FaultRow::Step::kOfStandby) {
+    const bool needs_etcd =
+        fault.kind == FaultKind::kEtcdAlarm || fault.kind == FaultKind::kStandbyReplay;
+    const bool is_of_source =
+        fault.kind == FaultKind::kEtcdAlarm || fault.kind == FaultKind::kReplaceCluster;
+    const bool is_of_standby =
+        fault.kind == FaultKind::kStartCluster || fault.kind == FaultKind::kStandbyReplay;
+    const bool is_command = fault.kind >= FaultKind::kStandbyFollow;
+    return fault.cluster > 2 || IsDeployed(plan, 2)
+               ? "it needs the clusters 1 and 2, with the plan's settings"
+           : plan.settings.node_tasks == 0 ? "it needs the setting node_tasks"
+           : needs_etcd && plan.settings.etcd_release == kNoEtcd
+               ? "it needs the setting etcd_release"
+           : fault.cluster == 2 && is_of_source ? "it is only for cluster 1"
+           : fault.cluster == 1 &&
+                   (is_of_standby || (is_command && plan.settings.etcd_release != kNoEtcd))
+               ? "it needs cluster=2"
+               : "";
+  }
+  return is_deployed && !SuitsDeployedCluster(row)
+             ? "it is not available in a cluster that deploy, restore or recover creates"
+             : "";
 }
 
 bool SuitsProgram(const Fault& fault) {
-  return !fault.trigger.has_value() && (fault.kind >= FaultKind::kLoseResponse ||
-                                        std::ranges::count(kServedClusterFaults, fault.kind) != 0);
+  return !fault.trigger.has_value() && fault.cluster == 1 &&
+         (fault.kind >= FaultKind::kLoseResponse ||
+          std::ranges::count(kServedClusterFaults, fault.kind) != 0);
 }
 
 std::string ValidateFault(const Plan& plan, const Fault& fault) {
@@ -322,14 +389,18 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
     return plan.settings.nodes < 3 ? "it needs at least three members"
                                    : "it needs the plan's setting repair";
   }
+  if (std::string wrong = ValidateClusters(plan, fault); !wrong.empty()) {
+    return wrong;
+  }
   const bool is_called = fault.node == kCalledMember && fault.request.has_value();
-  if (row.node && fault.node != kCurrentLeader && !is_called && !IsNode(plan, fault.node)) {
+  if (row.node && fault.node != kCurrentLeader && !is_called &&
+      !IsNode(plan, fault.node, fault.cluster)) {
     return "there is no node " + std::to_string(fault.node);
   }
-  if (row.peer && !IsNode(plan, fault.peer)) {
+  if (row.peer && !IsNode(plan, fault.peer, fault.cluster)) {
     return "there is no node " + std::to_string(fault.peer);
   }
-  if (row.group && (fault.group == 0 || fault.group >> plan.settings.nodes != 0)) {
+  if (row.group && (fault.group == 0 || fault.group >> MachinesOf(plan, fault.cluster) != 0)) {
     return "the group is empty or has nodes that do not exist";
   }
   if (row.client && fault.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
@@ -423,6 +494,9 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
   }
   if (operation.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
     return "there is no client " + std::to_string(operation.client);
+  }
+  if (operation.cluster != 1 && plan.settings.application != nullptr) {
+    return "an application has only cluster 1";
   }
   if (operation.action == ClientAction::kApplication &&
       !DefinesAction(plan.settings.application, operation.name)) {

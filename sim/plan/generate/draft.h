@@ -9,6 +9,7 @@
 
 #include "core/random.h"
 #include "sim/faults/faults.h"
+#include "sim/plan/generate/draw.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim::generate {
@@ -58,6 +59,7 @@ enum Stream : std::uint64_t {
   kFocus = 1000,
   kSaturated = 2000,
   kSpilledLog,
+  kProcedures,
 };
 
 struct Draft : Plan {
@@ -97,6 +99,12 @@ void DrawFocus(Random random, Draft& plan);
 
 // Replaces the settings of such a plan with those of finite machines, and gives it a saturated phase.
 void DrawSaturated(Random random, Draft& plan);
+
+// Adds faults of a few random kinds. `density` multiplies their rates.
+void AddRandomFaults(const Random& seed, Budget budget, std::int64_t density, Draft& plan);
+
+// Gives a plan that has only its settings further clusters, and the steps of an operator's procedure.
+void DrawProcedure(Random random, Draft& plan);
 
 // Adds combinations of faults, and specializes some plans for one feature.
 void AddScenarios(const Random& seed, Draft& plan);

@@ -116,6 +116,10 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
   settings.in_flight_max = Pick(work, {1, 1, 2, 4, 16, 64});
   settings.session_owner_bytes = Pick(work, {0, 5, kSessionOwnerBytesMax});
 
+  if (Random api = seed.Child(kOperations).Child(3); !benchmark.has_value()) {
+    settings.history_etcd_permille = Pick(api, {0, 300, 700});
+  }
+
   Random reads = seed.Child(kReads);
   settings.lease_reads = Pick(reads, {0, 0, 1, 1, 1, 2});
   settings.clock_drift_ppm = Pick(reads, {100, 10'000, 200'000});  // see DrawClocks()
@@ -381,11 +385,13 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
   static constexpr FaultKind kSudden[] = {FaultKind::kCrash, FaultKind::kCrashInWrite,
                                           FaultKind::kIsolate, FaultKind::kPause,
                                           FaultKind::kDiskStall};
+  const auto kinds = static_cast<std::uint64_t>(
+      std::ranges::count(FaultRows(), FaultRow::Step::kNone, &FaultRow::step));
   const std::vector<std::uint64_t> no_victims;
   FaultDraw draw(settings, no_victims, random.Child(0));
   for (std::int64_t left = Pick(random, {0, 0, 5, 20, 40}); left > 0; --left) {
     const FaultKind kind = random.Chance(1, 2) ? kSudden[random.Below(std::size(kSudden))]
-                                               : FaultRows()[random.Below(FaultRows().size())].kind;
+                                               : FaultRows()[random.Below(kinds)].kind;
     const bool is_request = std::ranges::count(kRequests, kind) != 0;
     if (is_request ? settings.nodes == 1
                    : !IsPossible(kind, settings, no_victims, Budget::kWithin)) {
@@ -444,6 +450,12 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
   if (Random spill = parent.Child(kSpilledLog); !plan.is_benchmark) {
     plan.settings.spills_log = Pick(spill, {0, 1, 1, 2});
   }
+  if (Random procedure = parent.Child(kProcedures);
+      plan.is_dense && budget == Budget::kWithin && procedure.Chance(1, 9)) {
+    DrawProcedure(procedure, plan);
+    plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
+    return Finalized(std::move(static_cast<Plan&>(plan)));
+  }
   Random focus = parent.Child(kFocus);
   const bool is_focused = plan.is_dense && budget == Budget::kWithin && focus.Chance(1, 4);
   if (Random saturated = parent.Child(kSaturated); is_focused && saturated.Chance(1, 5)) {
@@ -461,32 +473,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
                     ? benchmark->operations_per_second
                     : Pick(rate, {5, 20, 20, 50}) / (plan.is_dense ? kLoadDivisor : 1),
                 plan);
-  const auto& victims = plan.victims = DrawVictims(plan.settings, budget, parent.Child(kVictims));
-  for (const FaultRow& row : FaultRows()) {
-    Random random = parent.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
-    // A lost node tests nothing more, so within the fault model most runs lose at most one.
-    const bool may_lose_node = row.corrupts_files || row.is_beyond_model;
-    const bool often = may_lose_node && budget == Budget::kBeyond;
-    // Few plans have a backlog limit that a stall of state.db can reach.
-    const std::uint64_t quarters = row.kind == FaultKind::kStateStall ? 3 : often ? 2 : 1;
-    const bool wanted =
-        random.Chance(quarters, 4) && IsPossible(row.kind, plan.settings, victims, budget);
-    std::int64_t mean_us = Pick(random, {1'000'000, 3'000'000, 8'000'000, 20'000'000});
-    if (row.is_drill) {
-      mean_us = 20'000'000;
-    } else if (may_lose_node) {
-      mean_us = often ? 10'000'000 : Pick(random, {20'000'000, 60'000'000});
-    }
-    if (wanted) {
-      AddFaults(plan.settings, row.kind, row.is_drill ? mean_us : mean_us / density, victims,
-                parent, plan.faults);
-    }
-  }
-  CorrelateFaults(parent.Child(kCorrelation), plan);
-  if (!plan.is_benchmark) {
-    AddTriggeredFaults(plan.settings, parent.Child(kTriggers), plan.faults);
-    AddRequests(plan.settings, density, parent.Child(kOperators).Child(1), plan.faults);
-  }
+  AddRandomFaults(parent, budget, density, plan);
   AddScenarios(parent, plan);
   if (HasAction(plan, ClientAction::kLargeRevision)) {
     // A small limit means small pages, and the model counts all keys for each page.
@@ -502,6 +489,36 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
 }
 
 }  // namespace
+
+void AddRandomFaults(const Random& seed, Budget budget, std::int64_t density, Draft& plan) {
+  const auto& victims = plan.victims = DrawVictims(plan.settings, budget, seed.Child(kVictims));
+  for (const FaultRow& row : FaultRows()) {
+    Random random = seed.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
+    // A lost node tests nothing more, so within the fault model most runs lose at most one.
+    const bool may_lose_node = row.corrupts_files || row.is_beyond_model;
+    const bool often = may_lose_node && budget == Budget::kBeyond;
+    // Few plans have a backlog limit that a stall of state.db can reach.
+    const std::uint64_t quarters = row.kind == FaultKind::kStateStall ? 3 : often ? 2 : 1;
+    const bool wanted =
+        random.Chance(quarters, 4) && IsPossible(row.kind, plan.settings, victims, budget);
+    std::int64_t mean_us = Pick(random, {1'000'000, 3'000'000, 8'000'000, 20'000'000});
+    if (row.is_drill) {
+      mean_us = 20'000'000;
+    } else if (may_lose_node) {
+      mean_us = often ? 10'000'000 : Pick(random, {20'000'000, 60'000'000});
+    }
+    if (wanted) {
+      AddFaults(plan.settings, row.kind, row.is_drill ? mean_us : mean_us / density, victims, seed,
+                plan.faults);
+    }
+  }
+  CorrelateFaults(seed.Child(kCorrelation), plan);
+  if (!plan.is_benchmark) {
+    AddTriggeredFaults(plan.settings, seed.Child(kTriggers), plan.faults);
+    AddRequests(plan.settings, density, seed.Child(kOperators).Child(1), plan.faults);
+  }
+}
+
 }  // namespace generate
 
 Plan DrawPlan(std::uint64_t seed, Budget budget, const Application* application) {

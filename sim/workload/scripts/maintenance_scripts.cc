@@ -138,10 +138,13 @@ void SaveSnapshot(User& user) {
   user.Require(hash.Finish() == last, "backup", start,
                "the last message is not the hash of the response to", request);
   user.world.probes.Count(Probe::kSnapshotSaved);
-  if (!was_another && !member.has_foreign_identity() && (replays || user.OneIn(6)) &&
-      RunRestoreDrill(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
-                      user.world.plan, judge, Random(user.random.Next()))) {
-    user.world.probes.Count(Probe::kRestored);
+  if (!was_another && !member.has_foreign_identity() && (replays || user.OneIn(6))) {
+    if (std::optional<Successor> restored =
+            RunRestoreDrill(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
+                            user.world.plan, judge, Random(user.random.Next()))) {
+      user.world.probes.Count(Probe::kRestored);
+      user.world.procedures.StartSuccessor(*std::move(restored), 0);
+    }
   }
 }
 

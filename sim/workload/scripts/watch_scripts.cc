@@ -288,7 +288,13 @@ class WatchStream {
                   response);
     Watch& watch = found->second;
     if (response.canceled() && response.compact_revision() != 0) {
-      user_.Require(static_cast<std::uint64_t>(response.compact_revision()) >= watch.next.value,
+      // The node's checker knows whether its history was replaced.
+      const bool may_be_replaced =
+          user_.world.judge.reference().WasInactiveSince({}) ||
+          IsOfOldCluster(watch.next, {static_cast<std::uint64_t>(response.compact_revision())},
+                         user_.store());
+      user_.Require(may_be_replaced ||
+                        static_cast<std::uint64_t>(response.compact_revision()) >= watch.next.value,
                     kWatchProperty, start_, "the watch needs no compacted revision", response);
       watch.is_compacted = true;
       if (is_lasting_ && !watch.is_cancelled) {  // restart at the compaction revision

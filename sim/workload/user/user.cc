@@ -30,7 +30,7 @@ std::string User::DrawKey() {
 }
 
 NodeId User::DrawMember() {
-  if (world.liveness.is_active()) {
+  if (world.liveness.is_active() || settings().is_deployed) {
     return world.liveness.DrawTarget(random);
   }
   // Prefer members that are replaying their log, a state too brief to hit by chance.
@@ -194,7 +194,11 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
 
 bool User::NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const {
   const SimNode* const named = FindNode(world.nodes, {id});
-  return named != nullptr && named->running() && cluster == named->config().raft.cluster.value &&
+  // A standby must not report its source's ID.
+  const bool is_origin = world.judge.reference().WasInactiveSince({}) &&
+                         cluster == world.judge.committed_membership().origin.value;
+  return named != nullptr && named->running() &&
+         (is_origin || cluster == named->config().raft.cluster.value) &&
          term == named->replica().node().current_term().value;
 }
 
@@ -214,6 +218,10 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case ApiError::kTimedOut:
     case ApiError::kResponseDropped:
     case ApiError::kDiskStalled:
+      break;
+    case ApiError::kNotActive:
+      has_reason =
+          world.judge.reference().WasInactiveSince(MustProgress(start) ? start.index : Index());
       break;
     case ApiError::kNoSpace:
       has_reason = MayLackSpace();

@@ -31,7 +31,9 @@
 
 namespace lockstep::sim {
 
-// The state that all users of a run share.
+class ProcedureRunner;
+
+// The state that all users of a cluster share.
 struct UserWorld {
   const Plan& plan;
   const std::vector<std::unique_ptr<SimNode>>& nodes;
@@ -41,7 +43,8 @@ struct UserWorld {
   const Judge& judge;
   ProbeCounts& probes;
   story::TraceRecorder& recorder;
-  std::uint64_t users = 0;  // number created so far
+  ProcedureRunner& procedures;
+  std::uint64_t users = 0;  // the last User::number
   // By User::number: each describes a watch that lacks an event up to the revision, or returns "".
   std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
 

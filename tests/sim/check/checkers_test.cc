@@ -21,7 +21,7 @@ class CheckersTest : public testing::Test {
   CheckersTest() {
     world_.Start();
     world_.RunUntil(SimTime{} + Seconds(5));
-    leader_ = world_.Leader();
+    leader_ = world_.cluster().Leader();
     follower_ = {leader_.value % 3 + 1};
   }
 
@@ -40,7 +40,7 @@ class CheckersTest : public testing::Test {
   template <class... Arguments>
   std::string Inject(NodeId id, const Arguments&... arguments) {
     try {
-      world_.node(id).machine().listeners.Notify(arguments...);
+      world_.cluster().node(id).machine().listeners.Notify(arguments...);
     } catch (const Violation& violation) {
       return violation.property() + ": " + violation.what();
     }
@@ -61,8 +61,8 @@ class CheckersTest : public testing::Test {
 
   // The cluster time is that of the last entry only when it is appended.
   void RunUntilAppend() {
-    const raft::Log& log = world_.node(leader_).replica().node().log();
-    world_.clients().Begin(plan_.operations.front());
+    const raft::Log& log = world_.cluster().node(leader_).replica().node().log();
+    world_.cluster().clients().Begin(plan_.operations.front());
     for (const Index last = log.last_index(); log.last_index() == last;) {
       world_.Step();
     }
@@ -70,9 +70,9 @@ class CheckersTest : public testing::Test {
 
   // Returns the correct result of a read of k0 at the leader.
   ReadResult Current() {
-    const raft::Node& raft = world_.node(leader_).replica().node();
+    const raft::Node& raft = world_.cluster().node(leader_).replica().node();
     return {.revision = {2},
-            .keys = {world_.node(leader_).replica().machine().Find("k0")},
+            .keys = {world_.cluster().node(leader_).replica().machine().Find("k0")},
             .path = ReadPath::kQuorum,
             .now = raft.log().last_time()};
   }
@@ -81,14 +81,14 @@ class CheckersTest : public testing::Test {
     return {.cluster = kCluster,
             .from = from,
             .to = to,
-            .term = world_.node(from).replica().node().current_term(),
+            .term = world_.cluster().node(from).replica().node().current_term(),
             .body = std::move(body)};
   }
 
   std::string InjectEvent(NodeId id, raft::Event::Kind kind) {
     Effects effects;
     effects.events.push_back({.kind = kind});
-    effects.deadline = world_.node(id).driver().replica_deadline();
+    effects.deadline = world_.cluster().node(id).driver().replica_deadline();
     return Inject(id, &NodeListener::EffectsTaken, effects);
   }
 
@@ -159,7 +159,7 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
   for (const Reason kind : {Reason::kOverloaded, Reason::kNoSpace, Reason::kNotReady,
                             Reason::kDropped, Reason::kTimedOut}) {
     Inject(follower_, &NodeListener::RequestArrives, put);
-    Inject(follower_, &NodeListener::BeforeInput, world_.node(follower_).LocalTime());
+    Inject(follower_, &NodeListener::BeforeInput, world_.cluster().node(follower_).LocalTime());
     EXPECT_VERDICT(Inject(follower_, &NodeListener::Responds,
                           Reply{.id = put.id, .result = Refusal{.reason = kind, .text = "no"}}),
                    "refusal-reason: ");
@@ -178,13 +178,13 @@ TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
 
 TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
   Effects effects;
-  effects.deadline = world_.node(follower_).driver().replica_deadline();
-  effects.work.applied = world_.node(follower_).config().slice_units + 1;
+  effects.deadline = world_.cluster().node(follower_).driver().replica_deadline();
+  effects.work.applied = world_.cluster().node(follower_).config().slice_units + 1;
   EXPECT_VERDICT(Inject(follower_, &NodeListener::EffectsTaken, effects), "bounded-work: ");
 }
 
 TEST_F(CheckersTest, FindsAScanThatIsNotCounted) {
-  const SimNode& node = world_.node(follower_);
+  const SimNode& node = world_.cluster().node(follower_);
   Inject(follower_, &NodeListener::BeforeInput, node.LocalTime());
   const kv::Version* const change = node.replica().machine().store().history().ChangeFrom({{2}, 0});
   for (std::uint64_t i = 0; i < node.config().slice_units + 1000; ++i) {
@@ -197,7 +197,7 @@ TEST_F(CheckersTest, FindsAScanThatIsNotCounted) {
 
 TEST_F(CheckersTest, FindsWorkForWatchesThatNoChangeJustifies) {
   Effects effects;
-  effects.deadline = world_.node(follower_).driver().replica_deadline();
+  effects.deadline = world_.cluster().node(follower_).driver().replica_deadline();
   effects.work.watched = 100;
   EXPECT_VERDICT(Inject(follower_, &NodeListener::EffectsTaken, effects), "watch-cost: ");
 }
@@ -244,8 +244,8 @@ TEST_F(CheckersTest, FindsACampaignSoonAfterAHeartbeat) {
 TEST_F(CheckersTest, FindsACandidateThatIsIgnoredInATransfer) {
   raft::Message request = From(leader_, follower_, raft::RequestVote{.transfer = true});
   request.term = request.term.Next();
-  request.incarnation = world_.node(leader_).config().raft.incarnation;
-  request.origin = world_.node(leader_).replica().node().membership().membership.origin;
+  request.incarnation = world_.cluster().node(leader_).config().raft.incarnation;
+  request.origin = world_.cluster().node(leader_).replica().node().membership().membership.origin;
   EXPECT_VERDICT(Inject(follower_, &NodeListener::MessageDone, request), "voting: ");
 }
 

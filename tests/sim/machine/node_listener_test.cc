@@ -169,10 +169,10 @@ TEST(SubscriptionTest, ADefaultCallbackIsCalledOnceAndAllOthersAlways) {
   Trace trace;
   World world(plan, trace);
   for (std::uint8_t callback = 0; callback < NodeListener::kFrequentCallbacks; ++callback) {
-    world.node(NodeId{1}).AddListener(
+    world.cluster().node(NodeId{1}).AddListener(
         &partial.emplace_back(static_cast<NodeListener::FrequentCallback>(callback)));
   }
-  world.node(NodeId{1}).AddListener(&complete);
+  world.cluster().node(NodeId{1}).AddListener(&complete);
   world.Start();
   world.Run(std::nullopt);
 

@@ -74,7 +74,7 @@ class FieldValues {
   }
   template <class... T>
   void Add(const std::string& name, const std::variant<T...>& value) {
-    // No client sends a StandbyCommand. The nodes of a drill propose it, and they have no listener here.
+    // No client sends a StandbyCommand. Only a standby proposes it.
     fields_[name + " alternatives"].wanted =
         ((std::is_same_v<T, kv::StandbyCommand> ? 0U : 1U) + ...);
     Add(name + " alternatives", value.index());
@@ -192,7 +192,7 @@ TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
     never_differ = never_differ.value_or(constant);
     std::erase_if(*never_differ, [&](const std::string& name) { return !constant.contains(name); });
   }
-  // The last one follows from the server's flags, and the volume drill varies those.
+  // The last one follows from the server's flags, and the step `deploy` varies those.
   const std::set<std::string> identity = {"raft::Config.cluster", "raft::Config.incarnation",
                                           "raft::Config.unanimous_bootstrap"};
   std::erase_if(*never_differ, [](const std::string& name) {
@@ -241,8 +241,8 @@ TEST(FieldsTest, SeedsVaryEveryRequestField) {
   SearchSeeds(800, unvaried, hints, [&](const Plan& plan) {
     Trace trace;
     World world(plan, trace);
-    for (std::uint64_t id = 1; id <= world.node_count(); ++id) {
-      world.node(NodeId{id}).AddListener(&listener);
+    for (std::uint64_t id = 1; id <= world.cluster().node_count(); ++id) {
+      world.cluster().node(NodeId{id}).AddListener(&listener);
     }
     world.Start();
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));

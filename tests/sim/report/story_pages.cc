@@ -30,7 +30,7 @@ std::vector<story::Event> Told(const Plan& plan) {
   lockstep::sim::World world(plan, trace);
   world.Start();
   world.Run();
-  world.recorder().Clean();
+  world.cluster().recorder().Clean();
   return recorder.events();
 }
 

@@ -66,7 +66,7 @@ TEST_P(StoryTest, EveryMessageThatArrivesOrIsLostWasSent) {
       EXPECT_GE(--copies[event.number], 0) << event.text;
     }
   }
-  EXPECT_EQ(sent.size(), world_.network().sent());
+  EXPECT_EQ(sent.size(), world_.cluster().network().sent());
 }
 
 TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
@@ -105,8 +105,8 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
   // A run may end during an election.
   raft::Membership members;
   Index commit;
-  for (std::uint64_t id = 1; id <= world_.node_count(); ++id) {
-    const SimNode& node = world_.node(NodeId{id});
+  for (std::uint64_t id = 1; id <= world_.cluster().node_count(); ++id) {
+    const SimNode& node = world_.cluster().node(NodeId{id});
     if (node.running() && node.replica().node().commit_index() > commit) {
       commit = node.replica().node().commit_index();
       members = node.replica().node().membership().membership;
@@ -114,13 +114,13 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
   }
   std::size_t voters = 0;
   std::size_t compared = 0;
-  for (std::uint64_t id = 1; id <= world_.node_count(); ++id) {
+  for (std::uint64_t id = 1; id <= world_.cluster().node_count(); ++id) {
     voters += members.IsVoter(NodeId{id}) ? 1 : 0;
-    if (!world_.node(NodeId{id}).running()) {
+    if (!world_.cluster().node(NodeId{id}).running()) {
       continue;  // given up, or in reserve
     }
     compared += members.IsVoter(NodeId{id}) ? 1 : 0;
-    const raft::Node& node = world_.node(NodeId{id}).replica().node();
+    const raft::Node& node = world_.cluster().node(NodeId{id}).replica().node();
     const Log& told = logs[NodeId{id}];
     EXPECT_EQ(told.base, node.log().base().index);
     ASSERT_EQ(told.entries.size(), node.log().last_index().value - told.base.value)
@@ -137,7 +137,7 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
 }
 
 TEST_P(StoryTest, EachOperationBeginsAndEndsWithItsOutcome) {
-  const history::History& history = world_.clients().history();
+  const history::History& history = world_.cluster().clients().history();
   EXPECT_EQ(Count(Kind::kInvoke), history.operations.size());
   std::set<std::uint64_t> begun;
   for (const Event& event : events()) {
@@ -153,15 +153,15 @@ TEST_P(StoryTest, EachOperationBeginsAndEndsWithItsOutcome) {
 }
 
 TEST_P(StoryTest, FaultsAndRareStatesAreTold) {
-  const ProbeCounts& probes = world_.probes();
+  const ProbeCounts& probes = world_.cluster().probes();
   // A node that is given up has crashed before, which is told too.
   EXPECT_EQ(Count(Kind::kCrash), probes.Of(Probe::kNodeCrashed) + probes.Of(Probe::kNodeIdRetired));
   EXPECT_EQ(Count(Kind::kPause), probes.Of(Probe::kNodePaused));
   EXPECT_EQ(Count(Kind::kDuplicate),
             probes.Of(Probe::kMessageDuplicated) + probes.Of(Probe::kMessageDuplicatedLate));
   // A node whose power goes while it opens its files has not started.
-  EXPECT_GE(Count(Kind::kStart) + probes.Of(Probe::kNodeIdRetired), world_.node_count());
-  EXPECT_LE(Count(Kind::kStart), world_.node_count() + probes.Of(Probe::kNodeCrashed));
+  EXPECT_GE(Count(Kind::kStart) + probes.Of(Probe::kNodeIdRetired), world_.cluster().node_count());
+  EXPECT_LE(Count(Kind::kStart), world_.cluster().node_count() + probes.Of(Probe::kNodeCrashed));
   EXPECT_EQ(Count(Kind::kHeal), 1u);
   std::size_t leaders = 0;
   for (const Event& event : events()) {

@@ -58,7 +58,7 @@ class ClientEventsTest : public testing::Test {
   ClientEventsTest() : trace_({&recorder_}), world_(plan_, trace_) {
     world_.Start();
     world_.Run();
-    world_.recorder().Clean();
+    world_.cluster().recorder().Clean();
   }
 
   const std::vector<Event>& events() const { return recorder_.events(); }
@@ -68,7 +68,7 @@ class ClientEventsTest : public testing::Test {
                  [&](const Event& event) { return event.kind == kind && event.what == what; });
     return found;
   }
-  const Reference& reference() const { return world_.judge().reference(); }
+  const Reference& reference() const { return world_.cluster().judge().reference(); }
 
   const Plan plan_ = PlanOfAllClients();
   Recorder recorder_;
@@ -93,8 +93,9 @@ TEST_F(ClientEventsTest, EachRevisionAndEachExpiryIsAnEvent) {
 }
 
 TEST_F(ClientEventsTest, TheRequestsAndResponsesOfWatchesAreEvents) {
-  EXPECT_GT(world_.probes().Of(Probe::kWatchGotEvents), 0U);
-  EXPECT_GE(All(Kind::kWatch, "events").size(), world_.probes().Of(Probe::kWatchGotEvents));
+  EXPECT_GT(world_.cluster().probes().Of(Probe::kWatchGotEvents), 0U);
+  EXPECT_GE(All(Kind::kWatch, "events").size(),
+            world_.cluster().probes().Of(Probe::kWatchGotEvents));
   for (const char* what : {"create", "created", "close"}) {
     EXPECT_FALSE(All(Kind::kWatch, what).empty()) << what;
   }
@@ -134,8 +135,8 @@ TEST_F(ClientEventsTest, ClientsUsersAndOperatorsMakeCalls) {
 
 TEST_F(ClientEventsTest, TheVerdictHasTheCountsOfTheRun) {
   const nlohmann::json totals = nlohmann::json::parse(JsonLine(events().back()))["totals"];
-  EXPECT_EQ(totals["events"], world_.events());
-  EXPECT_EQ(totals["ok"], world_.clients().counts().ok);
+  EXPECT_EQ(totals["events"], world_.cluster().events());
+  EXPECT_EQ(totals["ok"], world_.cluster().clients().counts().ok);
 }
 
 TEST(TraceTextTest, BinaryKeysAreEscaped) {
@@ -149,7 +150,7 @@ TEST(ListenerTest, ChangesNeitherTheTraceHashNorCallIds) {
     World world(plan, trace);
     world.Start();
     world.Run();
-    return std::pair(trace.fingerprint().ToString(), world.recorder().NextCall());
+    return std::pair(trace.fingerprint().ToString(), world.cluster().recorder().NextCall());
   };
   Recorder recorder;
   EXPECT_EQ(run({&recorder}), run({}));

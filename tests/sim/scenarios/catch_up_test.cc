@@ -55,10 +55,10 @@ TEST(CatchUpTest, PowerLossWhileInstallingASnapshotLosesNothing) {
     }
     cluster.RunFor(Seconds(1));  // until the leader keeps no entries for it
     cluster.Heal();
-    cluster.world().BeginFault({.kind = sim::FaultKind::kCrashInStorage,
-                                .node = away.value,
-                                .lasts = Milliseconds(20),
-                                .amount = change});
+    cluster.world().cluster().BeginFault({.kind = sim::FaultKind::kCrashInStorage,
+                                          .node = away.value,
+                                          .lasts = Milliseconds(20),
+                                          .amount = change});
     cluster.RunFor(Seconds(1));
     cluster.RunUntilQuiet();
     // The value may be only on its disk.

@@ -53,7 +53,7 @@ void Cluster::RunUntil(const std::function<bool()>& done, const char* what) {
   while (!done()) {
     if (world_.now() > limit) {
       throw std::runtime_error(std::string("in vain: waiting for ") + what + "\n" +
-                               sim::PostMortem(world_));
+                               sim::PostMortem(world_.cluster()));
     }
     world_.Step();
   }
@@ -62,9 +62,9 @@ void Cluster::RunUntil(const std::function<bool()>& done, const char* what) {
 void Cluster::RunUntilQuiet() {
   RunUntil(
       [&] {
-        const NodeId leader = world_.Leader();
+        const NodeId leader = world_.cluster().Leader();
         return leader != NodeId() && std::all_of(ids_.begin(), ids_.end(), [&](NodeId id) {
-                 const sim::SimNode& node = world_.node(id);
+                 const sim::SimNode& node = world_.cluster().node(id);
                  return !node.running() ||
                         (RaftOf(id).leader() == leader &&
                          RaftOf(id).current_term() == RaftOf(leader).current_term() &&
@@ -78,7 +78,7 @@ void Cluster::RunUntilQuiet() {
 // ---- Elections
 
 bool Cluster::Leads(NodeId node) const {
-  return world_.node(node).running() && RaftOf(node).role() == Role::kLeader;
+  return world_.cluster().node(node).running() && RaftOf(node).role() == Role::kLeader;
 }
 
 Term Cluster::TermOf(NodeId node) const { return RaftOf(node).current_term(); }
@@ -87,17 +87,21 @@ NodeId Cluster::ElectLeader() {
   NodeId leader;
   RunUntil(
       [&] {
-        leader = world_.Leader();
+        leader = world_.cluster().Leader();
         if (leader == NodeId()) {
           return false;
         }
         std::size_t reached = 0;
         for (const NodeId other : ids_) {
-          const bool linked = other == leader || (!world_.network().IsCut(leader, other) &&
-                                                  !world_.network().IsCut(other, leader));
-          reached += linked && world_.node(other).running() && !world_.node(other).paused() ? 1 : 0;
+          const bool linked =
+              other == leader || (!world_.cluster().network().IsCut(leader, other) &&
+                                  !world_.cluster().network().IsCut(other, leader));
+          reached += linked && world_.cluster().node(other).running() &&
+                             !world_.cluster().node(other).paused()
+                         ? 1
+                         : 0;
         }
-        return 2 * reached > ids_.size() && !world_.node(leader).paused();
+        return 2 * reached > ids_.size() && !world_.cluster().node(leader).paused();
       },
       "a leader");
   return leader;
@@ -105,7 +109,8 @@ NodeId Cluster::ElectLeader() {
 
 NodeId Cluster::OtherThan(const std::vector<NodeId>& nodes) const {
   for (const NodeId id : ids_) {
-    if (world_.node(id).running() && std::find(nodes.begin(), nodes.end(), id) == nodes.end()) {
+    if (world_.cluster().node(id).running() &&
+        std::find(nodes.begin(), nodes.end(), id) == nodes.end()) {
       return id;
     }
   }
@@ -116,7 +121,7 @@ NodeId Cluster::OtherThan(const std::vector<NodeId>& nodes) const {
 
 void Cluster::Begin(sim::Fault fault) {
   fault.lasts = kForEver;
-  faults_.push_back(world_.BeginFault(fault));
+  faults_.push_back(world_.cluster().BeginFault(fault));
 }
 
 void Cluster::Isolate(NodeId node) {
@@ -131,23 +136,24 @@ void Cluster::Partition(const std::vector<NodeId>& group) {
   Begin({.kind = sim::FaultKind::kPartition, .group = members});
 }
 
-void Cluster::CutOneWay(NodeId from, NodeId to) { world_.network().Cut(from, to); }
+void Cluster::CutOneWay(NodeId from, NodeId to) { world_.cluster().network().Cut(from, to); }
 
 void Cluster::Heal() {
   for (const std::size_t fault : std::exchange(faults_, {})) {
-    world_.EndFault(fault);
+    world_.cluster().EndFault(fault);
   }
   for (const NodeId from : ids_) {
     for (const NodeId to : ids_) {
-      while (world_.network().IsCut(from, to)) {
-        world_.network().Mend(from, to);
+      while (world_.cluster().network().IsCut(from, to)) {
+        world_.cluster().network().Mend(from, to);
       }
     }
   }
 }
 
 void Cluster::Crash(NodeId node) {
-  world_.BeginFault({.kind = sim::FaultKind::kCrash, .node = node.value, .lasts = kForEver});
+  world_.cluster().BeginFault(
+      {.kind = sim::FaultKind::kCrash, .node = node.value, .lasts = kForEver});
 }
 
 void Cluster::CrashAll() {
@@ -156,12 +162,12 @@ void Cluster::CrashAll() {
   }
 }
 
-void Cluster::Restart(NodeId node) { world_.node(node).Start(); }
+void Cluster::Restart(NodeId node) { world_.cluster().node(node).Start(); }
 
 void Cluster::Pause(NodeId node) { Begin({.kind = sim::FaultKind::kPause, .node = node.value}); }
 
 void Cluster::JumpClock(NodeId node, Duration by) {
-  world_.BeginFault(
+  world_.cluster().BeginFault(
       {.kind = sim::FaultKind::kClockJump, .node = node.value, .amount = by.ns / 1000});
 }
 
@@ -178,8 +184,8 @@ void Cluster::SlowDisk(NodeId node, Duration by) {
 
 RequestId Cluster::Submit(NodeId node, decltype(Request::body) body, Duration patience) {
   last_request_ = last_request_.Next();
-  world_.node(node).services().context().dispatcher->Submit(
-      std::move(body), {}, world_.node(node).LocalTime() + patience,
+  world_.cluster().node(node).services().context().dispatcher->Submit(
+      std::move(body), {}, world_.cluster().node(node).LocalTime() + patience,
       [this, id = last_request_](server::ReplyResult result, const MemoryHold&) {
         // The node's own refusals have no text, and count as no reply.
         if (const auto* refusal = std::get_if<Refusal>(&result);
@@ -244,7 +250,7 @@ std::optional<Reason> Cluster::RefusalOf(RequestId request) {
 }
 
 std::optional<kv::KeyValue> Cluster::KeyValueAt(NodeId node, const std::string& key) {
-  return world_.node(node).replica().machine().Find(key);
+  return world_.cluster().node(node).replica().machine().Find(key);
 }
 
 std::optional<std::string> Cluster::ValueAt(NodeId node, const std::string& key) {

@@ -31,7 +31,7 @@ class Cluster {
   const std::vector<NodeId>& nodes() const { return ids_; }
   sim::World& world() { return world_; }
   Duration election_timeout() const { return Microseconds(plan_.settings.election_timeout_us); }
-  std::uint64_t Reached(sim::Probe probe) const { return world_.probes().Of(probe); }
+  std::uint64_t Reached(sim::Probe probe) const { return world_.cluster().probes().Of(probe); }
 
   // ---- Time
 
@@ -92,7 +92,9 @@ class Cluster {
 
  private:
   static sim::Plan MakePlan(const ClusterOptions& options);
-  const raft::Node& RaftOf(NodeId node) const { return world_.node(node).replica().node(); }
+  const raft::Node& RaftOf(NodeId node) const {
+    return world_.cluster().node(node).replica().node();
+  }
   void Begin(sim::Fault fault);
 
   sim::Plan plan_;

@@ -31,11 +31,11 @@ TEST(CrashTest, RestartedNodeKeepsItsTermAndVote) {
   cluster.RunUntilQuiet();
   const Term term = cluster.TermOf(leader);
   for (const NodeId node : cluster.nodes()) {
-    const NodeId vote = cluster.world().node(node).replica().node().voted_for();
+    const NodeId vote = cluster.world().cluster().node(node).replica().node().voted_for();
     cluster.Crash(node);
     cluster.Restart(node);
     EXPECT_EQ(cluster.TermOf(node), term);
-    EXPECT_EQ(cluster.world().node(node).replica().node().voted_for(), vote);
+    EXPECT_EQ(cluster.world().cluster().node(node).replica().node().voted_for(), vote);
     EXPECT_FALSE(cluster.Leads(node)) << "a leader is elected, it does not resume";
     cluster.RunFor(Milliseconds(50));
   }
@@ -67,9 +67,9 @@ TEST(CrashTest, EntriesOfOlderTermsAreCommittedThroughOnesOwn) {
   (void)cluster.ProposePut(first, "x", "older");
   cluster.RunUntil(
       [&] {
-        const raft::Node& node = cluster.world().node(second).replica().node();
+        const raft::Node& node = cluster.world().cluster().node(second).replica().node();
         return node.durable_index() ==
-               cluster.world().node(first).replica().node().log().last_index();
+               cluster.world().cluster().node(first).replica().node().log().last_index();
       },
       "a copy on the second node");
   cluster.Crash(first);
@@ -104,10 +104,10 @@ TEST(CrashTest, PowerLossInMidCheckpointLosesNothing) {
     const NodeId leader = cluster.ElectLeader();
     const NodeId unlucky = cluster.OtherThan({leader});
     cluster.RunUntilQuiet();
-    cluster.world().BeginFault({.kind = sim::FaultKind::kCrashInStorage,
-                                .node = unlucky.value,
-                                .lasts = Milliseconds(20),
-                                .amount = static_cast<std::int64_t>(change)});
+    cluster.world().cluster().BeginFault({.kind = sim::FaultKind::kCrashInStorage,
+                                          .node = unlucky.value,
+                                          .lasts = Milliseconds(20),
+                                          .amount = static_cast<std::int64_t>(change)});
     for (int i = 0; i < 12; ++i) {
       cluster.Put("x", std::to_string(i));
     }
@@ -141,7 +141,7 @@ TEST(CrashTest, LeaderThatWasPausedLearnsThatItWasReplaced) {
   const Term term = cluster.TermOf(old_leader);
   cluster.RunUntil(
       [&] {
-        const NodeId leader = cluster.world().Leader();
+        const NodeId leader = cluster.world().cluster().Leader();
         return leader != old_leader && leader != NodeId() && cluster.TermOf(leader) > term;
       },
       "another leader");

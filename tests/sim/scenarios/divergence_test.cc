@@ -20,12 +20,12 @@ ClusterOptions WithRepair(std::uint64_t seed, std::int64_t checkpoint_entries) {
 // What its state.db holds is altered on the way to its memory.
 void AlterMemory(Cluster& cluster, NodeId node) {
   cluster.RunUntilQuiet();
-  cluster.world().BeginFault({.kind = sim::FaultKind::kCheckpoint, .node = node.value});
+  cluster.world().cluster().BeginFault({.kind = sim::FaultKind::kCheckpoint, .node = node.value});
   cluster.RunFor(Milliseconds(100));
-  cluster.world().BeginFault(
+  cluster.world().cluster().BeginFault(
       {.kind = sim::FaultKind::kAlterMemory, .node = node.value, .lasts = Milliseconds(10)});
   cluster.RunFor(Milliseconds(100));
-  ASSERT_TRUE(cluster.world().node(node).has_altered_data());
+  ASSERT_TRUE(cluster.world().cluster().node(node).has_altered_data());
 }
 
 // Until one index at which replicas compare has been passed, and all have told of it.
@@ -41,7 +41,7 @@ void WriteUntilCompared(Cluster& cluster) {
 void ExpectReplaced(Cluster& cluster, NodeId old) {
   cluster.RunUntil(
       [&] {
-        const raft::Membership& members = cluster.world().judge().committed_membership();
+        const raft::Membership& members = cluster.world().cluster().judge().committed_membership();
         const raft::Member* repaired = members.Find(kNewId);
         return members.Find(old) == nullptr && repaired != nullptr && repaired->voter;
       },
@@ -54,7 +54,7 @@ void ExpectReplaced(Cluster& cluster, NodeId old) {
 void ExpectFoundAndReplaced(Cluster& cluster, NodeId altered) {
   WriteUntilCompared(cluster);
   EXPECT_EQ(cluster.Reached(sim::Probe::kDivergenceFound), 1U);
-  const sim::SimNode& node = cluster.world().node(altered);
+  const sim::SimNode& node = cluster.world().cluster().node(altered);
   EXPECT_TRUE(!node.running() || node.id() == kNewId);
   ExpectReplaced(cluster, altered);
 }
@@ -88,12 +88,13 @@ TEST(DivergenceTest, ANodeThatHasStoredOtherDataRefusesItsFiles) {
   cluster.Put("l", "1");  // carries the commit index before the next heartbeat
   cluster.RunUntil([&] { return cluster.ValueAt(follower, "k") == "1"; }, "the put to be applied");
   // Otherwise it would compare its digest once it is idle.
-  cluster.world().BeginFault(
+  cluster.world().cluster().BeginFault(
       {.kind = sim::FaultKind::kIsolate, .node = follower.value, .lasts = Milliseconds(200)});
   cluster.RunFor(Milliseconds(100));  // the checkpoint is stored
-  cluster.world().BeginFault(
+  cluster.world().cluster().BeginFault(
       {.kind = sim::FaultKind::kCrash, .node = follower.value, .lasts = Milliseconds(10)});
-  cluster.RunUntil([&] { return cluster.world().node(follower).given_up(); }, "the refusal");
+  cluster.RunUntil([&] { return cluster.world().cluster().node(follower).given_up(); },
+                   "the refusal");
   EXPECT_EQ(cluster.Reached(sim::Probe::kDivergenceFound), 0U);
   ExpectReplaced(cluster, follower);
 }

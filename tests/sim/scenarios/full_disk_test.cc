@@ -20,10 +20,10 @@ void SmallDisks(sim::Settings& settings) {
 }
 
 void LimitDisk(Cluster& cluster, NodeId node, std::int64_t kib) {
-  cluster.world().BeginFault({.kind = sim::FaultKind::kDiskShort,
-                              .node = node.value,
-                              .lasts = Seconds(3600),
-                              .amount = kib});
+  cluster.world().cluster().BeginFault({.kind = sim::FaultKind::kDiskShort,
+                                        .node = node.value,
+                                        .lasts = Seconds(3600),
+                                        .amount = kib});
 }
 
 // Whoever has room again is given leadership meanwhile.

@@ -56,8 +56,9 @@ std::set<std::string> MethodsAndFields() {
   World world(plan, trace);
   world.Start();
   std::set<std::string> all;
-  for (const auto& [path, method] : world.calls().PortAt(ClientAddressOf({1}))->methods()) {
-    // These need two clusters, so only the drill `switchover` calls them.
+  for (const auto& [path, method] :
+       world.cluster().calls().PortAt(ClientAddressOf({1}))->methods()) {
+    // These need two clusters, so only the steps of a standby call them.
     if (path.starts_with("/lockstep.v1.Standby/")) {
       continue;
     }
@@ -85,7 +86,7 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
                   [](const PlannedOperation& each) { return !RowOf(each.action).is_script(); });
     Trace trace;
     World world(plan, trace);
-    world.calls().Observe([&missing](std::string_view path, std::string_view bytes) {
+    world.cluster().calls().Observe([&missing](std::string_view path, std::string_view bytes) {
       missing.erase(std::string(path));
       const std::unique_ptr<Message> request = NewMessage(MethodAt(path).input_type());
       if (request->ParseFromString(std::string(bytes))) {

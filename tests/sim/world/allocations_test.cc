@@ -21,9 +21,9 @@
 #include "net/proto/kv.pb.h"
 #include "sim/base/heap.h"
 #include "sim/disk/vfs.h"
-#include "sim/drills/deployment.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/workload/requests/generator.h"
+#include "tests/sim/world/deployed_cluster.h"
 #include "tests/sim/world/request_variants.h"
 
 namespace lockstep::sim {
@@ -60,7 +60,7 @@ std::uint64_t UnreservedBytesMaxOf(std::string_view method) {
 }
 
 // One member with large collections.
-class CrowdedMember : private Deployment {
+class CrowdedMember : private DeployedCluster {
  public:
   struct Outcome {
     std::uint64_t unreserved_bytes = 0;
@@ -69,7 +69,7 @@ class CrowdedMember : private Deployment {
   };
 
   // Starts on a copy of `files`, or adds the collections if it is null.
-  explicit CrowdedMember(const Disk* files) : Deployment(WithMeasuredHeap(), Random(1)) {
+  explicit CrowdedMember(const Disk* files) : DeployedCluster(WithMeasuredHeap()) {
     server::Settings flags = EtcdFlags(0, 1);
     flags.memory_bytes_max = kLimit;
     server::ApplyMemoryCeiling(&flags);
@@ -79,7 +79,7 @@ class CrowdedMember : private Deployment {
       node_.disk().CopyFilesOf(*files);
     }
     Start(node_, std::move(flags));
-    AwaitLeadership("drill-setup", node_);
+    AwaitService(node_);
     if (files == nullptr) {
       Populate();
     }
@@ -87,16 +87,18 @@ class CrowdedMember : private Deployment {
     ExecuteOrFail({Read{.keys = {}, .range = kv::Range{{kLargeKeys, kLargeKeysEnd}}}});
     v1::OpenSessionRequest open;
     open.set_time_to_live_ms(kTimeToLive.ns / Milliseconds(1).ns);
-    session_ = CallOrFail<v1::OpenSessionResponse>(node_.addresses().client,
-                                                   "/lockstep.v1.Kv/OpenSession", open)
-                   .session_id();
-    RunFor(Seconds(1));
+    InTask([&] {
+      session_ = CallOrFail<v1::OpenSessionResponse>(node_.addresses().client,
+                                                     "/lockstep.v1.Kv/OpenSession", open)
+                     .session_id();
+    });
+    Idle(Seconds(1));
     shape_ = Shape();
   }
 
   std::unique_ptr<Disk> StopAndTakeFiles() {
     node_.Stop(Seconds(5));  // writes a checkpoint
-    RunFor(Seconds(1));
+    Idle(Seconds(1));
     node_.Kill();
     return node_.disk().Clone();
   }
@@ -106,7 +108,7 @@ class CrowdedMember : private Deployment {
 
   std::vector<std::string> Methods() {
     std::vector<std::string> paths;
-    for (const auto& [path, method] : calls().PortAt(Address())->methods()) {
+    for (const auto& [path, method] : cluster().calls().PortAt(Address())->methods()) {
       paths.push_back(path);
     }
     return paths;
@@ -117,7 +119,7 @@ class CrowdedMember : private Deployment {
   Outcome Measure(const std::string& method, const google::protobuf::Message& request,
                   bool is_root) {
     ++calls_made_;
-    SimTransport transport(calls(), environment(), {});
+    SimTransport transport(cluster().calls(), environment(), {});
     transport.headers = {{kCommonNameHeader, is_root ? kv::kRoot : LongName(calls_made_ % kNames)}};
     const std::string message = WithSession(request);
     // The replica ends the reservation of the last call only with its next input.
@@ -138,9 +140,9 @@ class CrowdedMember : private Deployment {
       is_done = true;
     });
     while (!is_done) {
-      RunFor(Milliseconds(10));
+      Idle(Milliseconds(10));
     }
-    RunFor(Milliseconds(10));
+    Idle(Milliseconds(10));
     if (node_.running()) {
       StepDone(node_);
       StepDone(node_);  // what is left needs a reservation that is left
@@ -170,7 +172,7 @@ class CrowdedMember : private Deployment {
   static constexpr std::uint64_t kSessions = kCollectionBytes / kSessionOwnerBytesMax;
 
   static Settings WithMeasuredHeap() {
-    Settings settings = DeploymentSettings(1, 1);
+    Settings settings = DeployedSettings(1, 1);
     settings.memory_bytes = kLimit;
     settings.duplicate_permille = 0;
     return settings;
@@ -203,9 +205,11 @@ class CrowdedMember : private Deployment {
     constexpr std::ptrdiff_t kBatch = 500;
     for (auto next = requests.begin(); next != requests.end();) {
       const auto first = std::exchange(next, next + std::min(kBatch, requests.end() - next));
-      for (const server::ReplyResult& reply : ExecuteAll(node_, {first, next})) {
-        Check(server::ErrorOf(reply).value_or(absl::OkStatus()));
-      }
+      InTask([&] {
+        for (const server::ReplyResult& reply : ExecuteAll(node_, {first, next})) {
+          Check(server::ErrorOf(reply).value_or(absl::OkStatus()));
+        }
+      });
     }
   }
 
@@ -328,7 +332,6 @@ TEST(AllocationsTest, EachRequestReservesWhatItAllocates) {
   if (!Heap::IsMeasurable()) {
     GTEST_SKIP() << "the allocator has no hooks";
   }
-  SeedSqlite(1);
   const std::unique_ptr<Disk> files = CrowdedMember(nullptr).StopAndTakeFiles();
   std::optional<CrowdedMember> member(files.get());
   std::set<std::string> has_large_response;

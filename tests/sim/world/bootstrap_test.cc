@@ -42,13 +42,14 @@ TEST(BootstrapTest, StandaloneNodeJoinsOnlyAfterItsDiskIsWiped) {
     World world(plan, trace);
     world.Start();
     world.RunUntil(SimTime{} + Milliseconds(2'900));
-    EXPECT_TRUE(world.node(NodeId{2}).ran_standalone());
-    EXPECT_EQ(world.node(NodeId{2}).replica().node().leader(), NodeId{2}) << "it serves its data";
-    EXPECT_GT(world.probes().Of(Probe::kForeignNodeDetected), 0U);
+    EXPECT_TRUE(world.cluster().node(NodeId{2}).ran_standalone());
+    EXPECT_EQ(world.cluster().node(NodeId{2}).replica().node().leader(), NodeId{2})
+        << "it serves its data";
+    EXPECT_GT(world.cluster().probes().Of(Probe::kForeignNodeDetected), 0U);
     world.Run(std::nullopt);
-    EXPECT_FALSE(world.node(NodeId{2}).has_foreign_identity());
-    EXPECT_EQ(world.node(NodeId{2}).replica().machine().applied_index(),
-              world.judge().canonical().last_index());
+    EXPECT_FALSE(world.cluster().node(NodeId{2}).has_foreign_identity());
+    EXPECT_EQ(world.cluster().node(NodeId{2}).replica().machine().applied_index(),
+              world.cluster().judge().canonical().last_index());
   }
 }
 
@@ -64,9 +65,9 @@ TEST(BootstrapTest, StandaloneNodesAreSeparateClusters) {
   World world(plan, trace);
   world.Start();
   world.RunUntil(SimTime{} + Milliseconds(1'900));
-  EXPECT_EQ(world.judge().canonical().last_index(), Index());
+  EXPECT_EQ(world.cluster().judge().canonical().last_index(), Index());
   world.Run(std::nullopt);
-  EXPECT_GT(world.judge().canonical().last_index(), Index{60});
+  EXPECT_GT(world.cluster().judge().canonical().last_index(), Index{60});
 }
 
 // Returns the cluster version after nodes 1 to `upgraded` have restarted with this release.
@@ -83,8 +84,8 @@ std::uint32_t VersionAfterUpgradeOf(std::uint64_t upgraded) {
   World world(plan, trace);
   world.Start();
   world.Run(std::nullopt);
-  EXPECT_EQ(world.probes().Of(Probe::kUpgraded), upgraded);
-  const raft::Membership& members = world.judge().committed_membership();
+  EXPECT_EQ(world.cluster().probes().Of(Probe::kUpgraded), upgraded);
+  const raft::Membership& members = world.cluster().judge().committed_membership();
   return members.rules;
 }
 

@@ -23,7 +23,7 @@ TEST(IdleNodeTest, ReadsOnlyOnceInAScrubInterval) {
   World world(plan, trace);
   world.Start();
   const auto bytes_read_until = [&world](std::int64_t seconds) {
-    const Disk& disk = world.node(NodeId{1}).disk();
+    const Disk& disk = world.cluster().node(NodeId{1}).disk();
     const std::uint64_t before = disk.counters().bytes_read;
     world.RunUntil(SimTime{} + Seconds(seconds));
     return disk.counters().bytes_read - before;

@@ -32,19 +32,20 @@ class LivenessTest : public testing::Test {
   }
 
   bool Contains(const std::string& text) {
-    return PostMortem(world_).find(text) != std::string::npos;
+    return PostMortem(world_.cluster()).find(text) != std::string::npos;
   }
 
   // Lets the bound pass, counted from now, and says what is found.
   std::string FoundAfterTheBound() {
     const SimTime since = world_.now();
-    world_.RunUntil(since + world_.SettlingBound());
-    EXPECT_NO_THROW(CheckLiveness(world_, since));  // not a moment too early
-    world_.RunUntil(since + world_.SettlingBound() + Seconds(1));
+    world_.RunUntil(since + world_.cluster().SettlingBound());
+    EXPECT_NO_THROW(CheckLiveness(world_.cluster(), since));  // not a moment too early
+    world_.RunUntil(since + world_.cluster().SettlingBound() + Seconds(1));
     try {
-      CheckLiveness(world_, since);
+      CheckLiveness(world_.cluster(), since);
     } catch (const Violation& violation) {
-      EXPECT_NE(std::string(violation.what()).find(PostMortem(world_)), std::string::npos);
+      EXPECT_NE(std::string(violation.what()).find(PostMortem(world_.cluster())),
+                std::string::npos);
       verdict_ = violation.what();
       return violation.property();
     }
@@ -58,7 +59,7 @@ class LivenessTest : public testing::Test {
 };
 
 TEST_F(LivenessTest, ACheckedClusterThatIsWellSaysSo) {
-  EXPECT_TRUE(world_.Settled());
+  EXPECT_TRUE(world_.cluster().Settled());
   EXPECT_TRUE(Contains("3 of 3 nodes can work, a majority"));
   EXPECT_TRUE(Contains(" leads"));
   EXPECT_FALSE(Contains("cut links"));
@@ -66,7 +67,8 @@ TEST_F(LivenessTest, ACheckedClusterThatIsWellSaysSo) {
 
 TEST_F(LivenessTest, FindsAClusterThatCouldElectALeaderAndHasNone) {
   for (const std::uint64_t node : {1, 2, 3}) {
-    world_.BeginFault({.kind = FaultKind::kIsolate, .node = node, .lasts = Seconds(3600)});
+    world_.cluster().BeginFault(
+        {.kind = FaultKind::kIsolate, .node = node, .lasts = Seconds(3600)});
   }
   EXPECT_EQ(FoundAfterTheBound(), "catch-up");
   EXPECT_TRUE(Contains("cut links: n1->n2 n1->n3 n2->n1"));
@@ -75,9 +77,10 @@ TEST_F(LivenessTest, FindsAClusterThatCouldElectALeaderAndHasNone) {
 }
 
 TEST_F(LivenessTest, FindsANodeThatStaysBehind) {
-  const NodeId leader = world_.Leader();
+  const NodeId leader = world_.cluster().Leader();
   const NodeId slow{leader == NodeId{1} ? 2U : 1U};
-  world_.BeginFault({.kind = FaultKind::kPause, .node = slow.value, .lasts = Seconds(3600)});
+  world_.cluster().BeginFault(
+      {.kind = FaultKind::kPause, .node = slow.value, .lasts = Seconds(3600)});
   EXPECT_EQ(FoundAfterTheBound(), "catch-up");
   EXPECT_TRUE(Contains("paused"));
   EXPECT_TRUE(Contains("leads, but makes no progress"));
@@ -85,11 +88,11 @@ TEST_F(LivenessTest, FindsANodeThatStaysBehind) {
 
 TEST_F(LivenessTest, AClusterWithoutAMajorityHasToStandStill) {
   for (const std::uint64_t node : {1, 2}) {
-    world_.BeginFault(
+    world_.cluster().BeginFault(
         {.at = world_.now(), .kind = FaultKind::kWipe, .node = node, .lasts = Milliseconds(10)});
   }
   EXPECT_EQ(FoundAfterTheBound(), "");
-  EXPECT_FALSE(world_.MajorityIsLeft());
+  EXPECT_FALSE(world_.cluster().MajorityIsLeft());
   EXPECT_TRUE(Contains("1 of 3 nodes can work, no majority: the cluster cannot make progress"));
   EXPECT_TRUE(Contains("permanently down, stopped: "));
 }
@@ -115,7 +118,7 @@ class LivenessPhaseTest : public testing::Test {
     World world(plan_, trace);
     world.Start();
     if (harm != nullptr) {
-      world.node({1}).machine().process().Post(
+      world.cluster().node({1}).machine().process().Post(
           LivenessLoadBegins(plan_.settings) - SimTime{} + Seconds(1), [&] { harm(world); });
     }
     try {
@@ -123,7 +126,7 @@ class LivenessPhaseTest : public testing::Test {
     } catch (const Violation& violation) {
       return violation.property();
     }
-    probes_ = world.probes();
+    probes_ = world.cluster().probes();
     return "";
   }
 
@@ -220,15 +223,17 @@ TEST_F(LivenessPhaseTest, FindsAWatchThatFallsBehind) {
   }
   plan_.operations.push_back({.at = plan_.operations.back().at + Seconds(2), .keys = {0}});
   ASSERT_EQ(Run(), "");
-  EXPECT_EQ(Run([](World& world) { world.network().CutClient(1); }), "progress");
+  EXPECT_EQ(Run([](World& world) { world.cluster().network().CutClient(1); }), "progress");
 }
 
 TEST_F(LivenessPhaseTest, FindsOneSlowFollower) {
-  EXPECT_EQ(
-      Run([](World& world) {
-        world.node({world.Leader().value % 3 + 1}).machine().latency.SlowDown(Milliseconds(150));
-      }),
-      "progress");
+  EXPECT_EQ(Run([](World& world) {
+              world.cluster()
+                  .node({world.cluster().Leader().value % 3 + 1})
+                  .machine()
+                  .latency.SlowDown(Milliseconds(150));
+            }),
+            "progress");
 }
 
 }  // namespace

@@ -53,7 +53,7 @@ FinalState RunToEnd(const Plan& plan) {
   World world(plan, trace);
   world.Start();
   world.Run();
-  return {raft::ToText(world.judge().committed_membership()), world.probes()};
+  return {raft::ToText(world.cluster().judge().committed_membership()), world.cluster().probes()};
 }
 
 // Runs the plan repeatedly, cutting the power of `node` at every third disk operation of its next start after `at_ms`.
@@ -103,7 +103,8 @@ TEST_P(MembershipTest, AMemberThatMovesIsListedAtItsNewAddress) {
   World world(plan, trace);
   world.Start();
   world.Run();
-  EXPECT_EQ(world.judge().committed_membership().Find(NodeId{2})->peer_address, "10.0.0.2:7102");
+  EXPECT_EQ(world.cluster().judge().committed_membership().Find(NodeId{2})->peer_address,
+            "10.0.0.2:7102");
 }
 
 TEST_P(MembershipTest, ARepairedNodeStaysOnItsMachineAndNeedsNoSpare) {
@@ -119,8 +120,8 @@ TEST_P(MembershipTest, ARepairedNodeStaysOnItsMachineAndNeedsNoSpare) {
   World world(plan, trace);
   world.Start();
   world.Run();
-  EXPECT_EQ(raft::ToText(world.judge().committed_membership()), "voters 1 3 5");
-  EXPECT_EQ(world.node(NodeId{2}).id(), NodeId{5});
+  EXPECT_EQ(raft::ToText(world.cluster().judge().committed_membership()), "voters 1 3 5");
+  EXPECT_EQ(world.cluster().node(NodeId{2}).id(), NodeId{5});
 }
 
 TEST_P(MembershipTest, SeveralMachinesMove) {
@@ -144,9 +145,9 @@ TEST(NodeIdTest, AMachineOvertakesOneThatIsCutOffAndWipedWhileItJoins) {
   World world(plan, trace);
   world.Start();
   world.Run();
-  EXPECT_EQ(world.node(NodeId{5}).id(), NodeId{4});
-  EXPECT_EQ(world.node(NodeId{4}).id(), NodeId{5});
-  EXPECT_EQ(world.node(NodeId{4}).directory_count(), 2U);
+  EXPECT_EQ(world.cluster().node(NodeId{5}).id(), NodeId{4});
+  EXPECT_EQ(world.cluster().node(NodeId{4}).id(), NodeId{5});
+  EXPECT_EQ(world.cluster().node(NodeId{4}).directory_count(), 2U);
 }
 
 TEST(PeerLinksTest, NodesThatAllMoveTogetherCannotFindEachOther) {
@@ -157,10 +158,10 @@ TEST(PeerLinksTest, NodesThatAllMoveTogetherCannotFindEachOther) {
     world.Start();
     world.RunUntil(SimTime{} + Seconds(3));
     for (std::uint64_t machine = 1; machine <= moved; ++machine) {
-      world.node({machine}).MovePeerPort();
+      world.cluster().node({machine}).MovePeerPort();
     }
     world.RunUntil(SimTime{} + Seconds(9));
-    EXPECT_EQ(world.Leader() == NodeId(), moved == 3);
+    EXPECT_EQ(world.cluster().Leader() == NodeId(), moved == 3);
   }
 }
 

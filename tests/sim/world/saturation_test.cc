@@ -31,20 +31,23 @@ class SaturationTest : public testing::Test, public NodeListener {
     Trace trace;
     World world(plan, trace);
     on_request_ = [&] { bug(world); };
-    world.node(kA).AddListener(this);
-    return Broken([&] {
+    world.cluster().node(kA).AddListener(this);
+    const Violation violation = ViolationOf([&] {
       world.Start();
       world.Run();
     });
+    verdict_ = violation.what();
+    return violation.property();
   }
 
   static std::string Allocate(World& world, std::size_t bytes) {
-    const HeapScope scope(world.node(kA).machine().heap());
+    const HeapScope scope(world.cluster().node(kA).machine().heap());
     std::string block(bytes, 'x');
     return block;
   }
 
   std::deque<std::string> blocks_;
+  std::string verdict_;
 
  private:
   void RequestArrives(const SimNode&, const Request&) override { on_request_(); }
@@ -59,6 +62,20 @@ TEST_F(SaturationTest, ALeakOfAFewBytesIsFound) {
   EXPECT_EQ(PropertyBrokenBy(&Settings::visitors,
                              [this](World& world) { blocks_.push_back(Allocate(world, 20)); }),
             "steady-usage");
+  EXPECT_NE(verdict_.find("Allocate"), std::string::npos) << verdict_;
+}
+
+TEST_F(SaturationTest, BlocksThatStopAccumulatingAreNoLeak) {
+  if (!Heap::IsMeasurable()) {
+    GTEST_SKIP() << "the allocator has no hooks";
+  }
+  const auto fill_cache = [this](World& world) {
+    const std::size_t rounds = world.cluster().node(kA).machine().heap()->generation();
+    if (std::cmp_less(rounds, world.plan().settings.saturated_rounds)) {
+      blocks_.push_back(Allocate(world, 20));
+    }
+  };
+  EXPECT_EQ(PropertyBrokenBy(&Settings::visitors, fill_cache), "");
 }
 
 TEST_F(SaturationTest, ABoundedCacheIsNoLeak) {
@@ -87,7 +104,7 @@ TEST_F(SaturationTest, ReplicationAtAFifthOfTheLinksSpeedIsFound) {
     const auto speed = static_cast<std::uint64_t>(world.plan().settings.link_bytes_per_second);
     for (const NodeId from : {kA, kB, kC}) {
       for (const NodeId to : {kA, kB, kC}) {
-        world.network().Narrow(from, to, speed / 5);
+        world.cluster().network().Narrow(from, to, speed / 5);
       }
     }
   };
@@ -127,7 +144,7 @@ TEST(SaturatedPlanTest, TheClientPortWithstandsCrowds) {
               world.Run();
             }),
             "");
-  EXPECT_GT(world.calls().frames(), 800U);
+  EXPECT_GT(world.cluster().calls().frames(), 800U);
 }
 
 TEST_F(SaturationTest, ANodeRecoversFromAFullIndex) {

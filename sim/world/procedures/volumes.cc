@@ -1,5 +1,5 @@
-// An operator copies, loses, corrupts and restores any subset of a cluster's volumes, and changes its size. The drill
-// checks the rule of server/node/membership/identity.h by what clients see:
+// An operator copies, loses, corrupts and restores any subset of a cluster's volumes, and changes its size. The steps
+// check the rule of server/node/membership/identity.h by what clients see:
 //   - no intact member is expelled, and no copy serves;
 //   - all nodes that serve are one cluster, and it is not empty while any volume or backup is left;
 //   - while a quorum of the volumes is intact, no write is lost, and auto-join rebuilds the others;
@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <filesystem>
 #include <iterator>
 #include <memory>
@@ -27,9 +28,9 @@
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
 #include "server/node/rpc/method_table.h"
-#include "sim/drills/deployment.h"
-#include "sim/drills/drills.h"
 #include "sim/drills/offline_drill.h"
+#include "sim/trace/describe.h"
+#include "sim/world/procedures/deployed.h"
 
 namespace lockstep::sim {
 namespace {
@@ -42,6 +43,8 @@ constexpr char kVolumeBackups[] = "/backups";
 constexpr char kVolumeState[] = "/data/state.db";
 constexpr Duration kSettlesWithin = Seconds(40);
 constexpr Duration kObservation = Seconds(8);
+// The lines that follow a step within this time run while the step's nodes start.
+constexpr Duration kFaultWindow = Seconds(4);
 
 // Whether the node refuses clients because another cluster expects a member at its address.
 bool IsClaimed(const SimNode& node) {
@@ -64,15 +67,13 @@ std::string MembersKnownTo(const SimNode& node) {
   return text;
 }
 
-// The random choices of a VolumeDrill, and the cluster that it begins with.
-class VolumeScenario {
- protected:
-  explicit VolumeScenario(const Random& random)
-      : random_(random), spelling_(random.Child(2)), network_faults_(random.Child(3)) {}
+// The cluster that a variant of `deploy` begins with.
+struct VolumeScenario {
+  explicit VolumeScenario(const Random& variant)
+      : random_(variant.Child(0)), spelling_(variant.Child(1)) {}
 
   Random random_;
   Random spelling_;
-  Random network_faults_;
   const bool uses_names_ = spelling_.Chance(1, 2);
   const bool uses_chart_ = random_.Chance(2, 3);
   // The chart's flags, but with auto-move and without join.
@@ -81,47 +82,99 @@ class VolumeScenario {
   std::size_t size_ = random_.Chance(1, 2) ? 1 : 3;
 };
 
-class VolumeDrill : private VolumeScenario, public Deployment {
+// Each step begins on a healthy cluster, and holds the plan except in MeetFaults().
+class VolumeProcedure : private VolumeScenario, public Administrator {
  public:
-  VolumeDrill(const Plan& plan, const Random& random, ProbeCounts& probes)
-      : VolumeScenario(random.Child(0)),
-        Deployment(DeploymentSettings(size_, 2 * kMachinesPerSite), random.Child(1)),
-        run_plan_(plan),
-        probes_(probes),
-        listed_(size_) {}
+  VolumeProcedure(Cluster& cluster, const Random& variant)
+      : VolumeScenario(variant), Administrator(cluster), probes_(cluster.probes()), listed_(size_) {
+    StartTask([this] { Run(); });
+  }
+  ~VolumeProcedure() override { Stop(); }
 
-  void Run() {
-    Note("bootstrap ", size_, " with ",
-         moves_automatically_ ? "the chart with auto-move"
-         : uses_chart_        ? "the chart"
-                              : "etcd's flags",
-         has_backups_ ? " and backups" : "", uses_names_ ? " and host names" : "");
-    for (std::size_t i = 0; i < size_; ++i) {
-      Start(Node(i), Flags(i));
-    }
-    MaybeDisturbNetwork();
-    Write();
-    AwaitHealthy();
-    SaveVolumes();
-    if (size_ == 1 && random_.Chance(3, 4)) {
-      Grow();
-    }
-    constexpr bool (VolumeDrill::*kSteps[])() = {
-        &VolumeDrill::Grow,          &VolumeDrill::Shrink,         &VolumeDrill::StartCopies,
-        &VolumeDrill::LoseVolumes,   &VolumeDrill::LoseVolumes,    &VolumeDrill::RevertVolumes,
-        &VolumeDrill::RevertVolumes, &VolumeDrill::CorruptVolumes, &VolumeDrill::RestoreBackup};
-    for (int steps = 0; steps < 3; ++steps) {
-      if (!(this->*kSteps[random_.Below(std::size(kSteps))])()) {
-        return;
-      }
-      if (random_.Chance(1, 3)) {
-        SaveVolumes();
-      }
-    }
-    MixTwoHistories();
+  void Begin(const Fault& step) override {
+    cluster().HoldPlan();
+    steps_.push_back(step);
   }
 
  private:
+  void Run() {
+    for (bool is_healthy = true; is_healthy;) {
+      while (steps_.empty() && cluster().now() < cluster().end_of_faults()) {
+        RunFor(Milliseconds(100));
+      }
+      if (writes_ > 0) {
+        EndFaults();
+        AwaitHealthy();
+      }
+      if (steps_.empty()) {
+        break;
+      }
+      const Fault step = steps_.front();
+      steps_.pop_front();
+      is_healthy = Perform(step);
+      cluster().ResumePlan();
+    }
+    EndClients();
+    cluster().ShutDown();
+  }
+
+  // Returns whether the cluster is healthy again.
+  bool Perform(const Fault& step) {
+    random_ = Random(static_cast<std::uint64_t>(step.amount)).Child(2);
+    spelling_ = random_.Child(0);
+    // A smaller cluster counts its members again.
+    const auto group_of = [&step](std::size_t members) {
+      Subset subset;
+      for (const std::uint64_t member : MembersOf(step.group)) {
+        subset.insert((member - 1) % members);
+      }
+      return subset;
+    };
+    switch (step.kind) {
+      case FaultKind::kDeploy:
+        return writes_ > 0 || Bootstrap();
+      case FaultKind::kSaveVolumes:
+        return SaveVolumes();
+      case FaultKind::kGrow:
+        return Grow();
+      case FaultKind::kShrink:
+        return Shrink();
+      case FaultKind::kStartCopies:
+        return StartCopies(group_of(std::min(size_, saved_.size())));
+      case FaultKind::kLoseVolumes:
+        return LoseVolumes(group_of(size_));
+      case FaultKind::kRevertVolumes:
+        return RevertVolumes(group_of(std::min(size_, saved_.size())));
+      case FaultKind::kCorruptVolumes:
+        return CorruptVolumes(group_of(size_));
+      case FaultKind::kRestoreVolume:
+        return RestoreBackup();
+      default:
+        return MixTwoHistories(group_of(size_));
+    }
+  }
+
+  // Lets the plan's next faults and operations run.
+  void MeetFaults() {
+    std::vector<NodeId> members(size_);
+    std::ranges::generate(members,
+                          [number = NodeId()]() mutable { return number = number.Next(); });
+    cluster().Retarget(std::move(members));
+    cluster().ResumePlan();
+    for (const SimTime end = cluster().now() + kFaultWindow;
+         steps_.empty() && cluster().now() < end;) {
+      RunFor(Milliseconds(100));
+    }
+    cluster().HoldPlan();
+    EndFaults();
+  }
+
+  void EndFaults() {
+    cluster().EndFaults();
+    cluster().ResetClients(cluster().is_open());
+    RunFor(cluster().EndOfDelayedWork() - cluster().now());
+  }
+
   server::Settings Flags(std::size_t number, std::size_t site = 0) {
     server::Settings flags =
         uses_chart_ ? ChartFlags(number, listed_, site) : EtcdFlags(number, listed_, site);
@@ -157,21 +210,6 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     return uses_names_ && spelling_.Chance(1, 2) ? ByName(address) : address;
   }
 
-  Subset DrawSubset() {
-    // The first machine's flags may describe a cluster of one.
-    Subset subset = {random_.Chance(1, 3) ? 0 : random_.Below(size_)};
-    while (random_.Chance(1, 2)) {
-      subset.insert(random_.Below(size_));
-    }
-    return subset;
-  }
-
-  Subset DrawSavedSubset() {
-    Subset subset = DrawSubset();
-    subset.erase(subset.lower_bound(saved_.size()), subset.end());
-    return subset;
-  }
-
   Subset AllBut(const Subset& excluded) const {
     Subset others;
     for (std::size_t i = 0; i < size_; ++i) {
@@ -202,20 +240,29 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     return copies;
   }
 
-  void MaybeDisturbNetwork() {
-    if (size_ > 1 && network_faults_.Chance(1, 2)) {
-      DisturbNetwork(run_plan_);
-    }
-  }
-
   bool LeavesQuorum(const Subset& harmed) const { return 2 * harmed.size() < size_; }
 
   // ---- Steps. Each returns whether the cluster is healthy again.
 
-  void SaveVolumes() {
-    Note("snapshot the volumes");
+  bool Bootstrap() {
+    Note("bootstrap ", size_, " with ",
+         moves_automatically_ ? "the chart with auto-move"
+         : uses_chart_        ? "the chart"
+                              : "etcd's flags",
+         has_backups_ ? " and backups" : "", uses_names_ ? " and host names" : "");
+    for (std::size_t i = 0; i < size_; ++i) {
+      Start(Node(i), Flags(i));
+    }
+    MeetFaults();
+    Write();
+    AwaitHealthy();
+    return SaveVolumes();
+  }
+
+  bool SaveVolumes() {
     saved_ = CopyVolumes();
     Write();
+    return true;
   }
 
   bool Grow() {
@@ -229,7 +276,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
         AwaitHealthy();
       }
     }
-    MaybeDisturbNetwork();
+    MeetFaults();
     AwaitHealthy();
     if (updates_flags) {
       RestartEach(Duration());
@@ -298,8 +345,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
   }
 
   // Starts copies of volumes, as when volume snapshots are restored into another namespace.
-  bool StartCopies() {
-    const Subset copies = DrawSavedSubset();
+  bool StartCopies(const Subset& copies) {
     // With auto-move, an intact copy of a stopped member is indistinguishable from a moved member.
     const bool stops_all = random_.Chance(1, 2);
     const bool are_corrupt = stops_all && Flags(0).auto_move;
@@ -330,8 +376,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     return true;
   }
 
-  bool LoseVolumes() {
-    const Subset lost = DrawSubset();
+  bool LoseVolumes(const Subset& lost) {
     const bool others_are_down = random_.Chance(1, 3);
     Note("lose {", absl::StrJoin(lost, " "), "}",
          others_are_down ? " while the others are down" : "");
@@ -367,7 +412,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     }
     // Emptied nodes that are cut off from the others find no sign of their cluster either.
     if (may_bootstrap || has_backups_ || (uses_chart_ && listed_ == size_)) {
-      MaybeDisturbNetwork();
+      MeetFaults();
     }
     if (uses_chart_ && !may_bootstrap && LeavesQuorum(lost)) {
       return AwaitRebuilt(lost);
@@ -414,8 +459,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     }
   }
 
-  bool RevertVolumes() {
-    const Subset reverted = DrawSavedSubset();
+  bool RevertVolumes(const Subset& reverted) {
     Note("revert {", absl::StrJoin(reverted, " "), "}");
     const bool was_quorum = 2 * reverted.size() > saved_.size();
     if (was_quorum || !LeavesQuorum(reverted)) {
@@ -429,7 +473,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     Restart(reverted);
     // A minority that is a quorum of its older member list may not yield after a partition (docs/reference/discovery.md).
     if (!LeavesQuorum(reverted) || !was_quorum) {
-      MaybeDisturbNetwork();
+      MeetFaults();
     }
     Observe(reverted, /*may_bootstrap=*/false);
     // A majority that has lost its votes may repeat a term. Only digests reveal that.
@@ -440,9 +484,8 @@ class VolumeDrill : private VolumeScenario, public Deployment {
   }
 
   // All volumes are reverted, and later some are restored from the abandoned history. Both histories have the same terms.
-  void MixTwoHistories() {
+  bool MixTwoHistories(const Subset& abandoned) {
     const Subset all = AllBut({});
-    const Subset abandoned = DrawSubset();
     Note("revert all, then give {", absl::StrJoin(abandoned, " "), "} the abandoned history");
     const auto continue_and_copy = [&](Duration pause, std::uint64_t writes) {
       Restart(all);
@@ -466,13 +509,13 @@ class VolumeDrill : private VolumeScenario, public Deployment {
       Node(i).disk().RevertTo(*first[i]);
     }
     Restart(all);
-    MaybeDisturbNetwork();
+    MeetFaults();
     Observe(all, /*may_bootstrap=*/false);
     CheckOneCluster(all, /*grace=*/Seconds(10));
+    return false;
   }
 
-  bool CorruptVolumes() {
-    const Subset corrupt = DrawSubset();
+  bool CorruptVolumes(const Subset& corrupt) {
     Note("corrupt {", absl::StrJoin(corrupt, " "), "}");
     for (const std::size_t i : corrupt) {
       Node(i).Kill();
@@ -481,10 +524,10 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     Restart(corrupt);
     if (LeavesQuorum(corrupt)) {
       CheckRecoveryDuringRepair(*corrupt.begin());
-      MaybeDisturbNetwork();
+      MeetFaults();
       return AwaitRebuilt(corrupt);
     }
-    MaybeDisturbNetwork();
+    MeetFaults();
     Observe(corrupt, /*may_bootstrap=*/false);
     for (const std::size_t i : corrupt) {
       if (!Node(i).disk().Exists(kVolumeState)) {
@@ -514,7 +557,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
                                    .members = members})
               .status());
     Start(node, node.flags());
-    MaybeDisturbNetwork();
+    MeetFaults();
     Observe({0}, /*may_bootstrap=*/true);
     CheckOneCluster({0});
     return false;
@@ -695,7 +738,7 @@ class VolumeDrill : private VolumeScenario, public Deployment {
     }
   }
 
-  const Plan& run_plan_;
+  std::deque<Fault> steps_;  // each holds the plan
   ProbeCounts& probes_;
   std::size_t listed_;  // number of machines in the flags
   std::uint64_t writes_ = 0;
@@ -706,12 +749,12 @@ class VolumeDrill : private VolumeScenario, public Deployment {
 
 }  // namespace
 
-void RunVolumeDrill(const Plan& plan, Random random, ProbeCounts& probes) {
-  // Some sequences of accidents occur only once in 200 deployments.
-  constexpr std::uint64_t kDeployments = 10;
-  for (std::uint64_t i = 0; i < kDeployments; ++i) {
-    VolumeDrill(plan, i == 0 ? random : random.Child(i + 1), probes).Run();
-  }
+Settings VolumeSettings(Random variant) {
+  return DeployedSettings(VolumeScenario(variant).size_, 2 * Administrator::kMachinesPerSite);
+}
+
+std::unique_ptr<Administrator> NewVolumeProcedure(Cluster& cluster, Random variant) {
+  return std::make_unique<VolumeProcedure>(cluster, variant);
 }
 
 }  // namespace lockstep::sim

@@ -1,0 +1,277 @@
+// Generates the plans with several clusters (docs/simulator/procedures.md).
+
+#include <algorithm>
+#include <cstdint>
+#include <iterator>
+#include <utility>
+
+#include "sim/base/pick.h"
+#include "sim/plan/generate/draft.h"
+#include "sim/workload/actions.h"
+
+namespace lockstep::sim::generate {
+namespace {
+
+constexpr std::int64_t kSecond = 1'000'000;
+
+// The other scripts assume that their cluster is the only one, or that it never refuses them for long.
+bool SuitsSeveralClusters(ClientAction action) {
+  using enum ClientAction;
+  return action <= kManyPuts || action == kEtcdKv || action == kEtcdScan || action == kEtcdWatch ||
+         action == kEtcdLease || action == kInspect || action == kLibraryWrite ||
+         action == kLibraryPages || action == kRevokeAny || action == kDeleteAny;
+}
+
+// Adds the faults and operations of one cluster, which has `settings`.
+void AddLines(std::uint16_t cluster, const Settings& settings, Random random, Draft& plan) {
+  Draft own;
+  own.settings = settings;
+  own.settings.clients = plan.settings.clients;
+  own.settings.keys = plan.settings.keys;
+  own.settings.fault_phase_us = plan.settings.fault_phase_us;
+  own.is_dense = true;
+  AddOperations(random.Child(0), settings.is_deployed ? 1 : Pick(random, {1, 3, 10}), own);
+  std::erase_if(own.operations, [&](const PlannedOperation& each) {
+    return !SuitsSeveralClusters(each.action) ||
+           (settings.is_deployed &&
+            (each.at.ns / 1000 > own.settings.fault_phase_us || random.Chance(3, 4)));
+  });
+  for (std::int64_t left = settings.auth == 0 || settings.is_deployed ? 0
+                                                                      : Pick(random, {2, 8, 16});
+       left > 0; --left) {
+    own.Add(ClientAction::kAuthAdmin,
+            random.Between(0, own.settings.fault_phase_us / Pick(random, {1, 8, 8})), random)
+        .keys = {0};
+  }
+  AddRandomFaults(random.Child(1), Budget::kWithin, 1, own);
+  // With all of them, few procedures would get far.
+  const auto kept = static_cast<std::uint64_t>(Pick(random, {0, 1, 1, 2, 4}));
+  std::erase_if(own.faults, [&](const Fault& fault) {
+    const FaultRow& row = RowOf(fault.kind);
+    return row.is_drill || (settings.is_deployed && !SuitsDeployedCluster(row)) ||
+           !random.Chance(kept, 8);
+  });
+  for (std::int64_t left = settings.is_deployed ? 0 : Pick(random, {0, 0, 1, 3}); left > 0;
+       --left) {
+    constexpr FaultKind kSudden[] = {FaultKind::kCrash,    FaultKind::kCrashInWrite,
+                                     FaultKind::kPause,    FaultKind::kDiskStall,
+                                     FaultKind::kSeparate, FaultKind::kCrashAll};
+    Fault& fault =
+        own.Add(kSudden[random.Below(std::size(kSudden))],
+                random.Between(0, own.settings.fault_phase_us), 1, random.Between(1, 4 * kSecond));
+    const FaultRow& row = RowOf(fault.kind);
+    fault.node = row.node ? kCurrentLeader : 1;
+    fault.amount = row.amount.draw != nullptr ? row.amount.draw(random, settings) : 0;
+    fault.trigger = random.Chance(3, 4) ? Probe::kFenceRequested : Probe::kStandbySeeding;
+  }
+  for (Fault& fault : own.faults) {
+    fault.cluster = cluster;
+    plan.faults.push_back(std::move(fault));
+  }
+  for (PlannedOperation& operation : own.operations) {
+    operation.cluster = cluster;
+    plan.operations.push_back(std::move(operation));
+  }
+}
+
+// Follows the manual, with mistakes.
+class StandbySteps {
+ public:
+  StandbySteps(Random random, Draft& plan) : random_(random), plan_(plan) {}
+
+  // Returns the time after the last step.
+  std::int64_t Add() {
+    using enum FaultKind;
+    Line(kStartCluster, 2, 0).amount = random_.Chance(1, 20) ? 1 : 0;
+    at_us_ = random_.Between(0, 4 * kSecond);
+    Step(kStandbyFollow, 2);
+    const std::int64_t ending = Pick(random_, {0, 0, 0, 0, 1, 2});
+    if (ending == 1) {
+      LoseSource();
+    } else if (ending == 2) {
+      RestoreSource();
+    } else {
+      const bool returns = random_.Chance(3, 4);
+      SwitchOver(2, /*is_last=*/!returns);
+      if (returns) {
+        has_etcd_ ? Replay() : Step(kStandbyFollow, 1);
+        SwitchOver(has_etcd_ ? 2 : 1, /*is_last=*/true);
+      }
+    }
+    for (std::int64_t left = Pick(random_, {0, 0, 1, 4}); left > 0; --left) {
+      Fault& fault = Line(kSeparate, random_.Chance(1, 2) ? 1 : 2, random_.Between(1, 4 * kSecond));
+      fault.at = SimTime{} + Microseconds(random_.Between(0, at_us_));
+      fault.amount = random_.Between(0, 1);
+    }
+    return at_us_;
+  }
+
+ private:
+  Fault& Line(FaultKind kind, std::uint16_t cluster, std::int64_t lasts_us) {
+    Fault& fault = plan_.Add(kind, at_us_, 1, lasts_us);
+    fault.cluster = cluster;
+    return fault;
+  }
+
+  // The operator may skip the step, be interrupted in it, repeat it, or run another command first.
+  void Step(FaultKind kind, std::uint16_t cluster, std::int64_t amount = 0) {
+    using enum FaultKind;
+    constexpr FaultKind kCommands[] = {kStandbyFollow,    kStandbyCompare, kStandbySwitchover,
+                                       kStandbyUndo,      kStandbyUndo,    kStandbyPromote,
+                                       kStandbyStopReplay};
+    while (random_.Chance(1, 3)) {
+      const bool is_other = random_.Chance(1, 2);
+      const FaultKind first = is_other ? kCommands[random_.Below(std::size(kCommands))] : kind;
+      Fault& line =
+          Line(first, is_other && !has_etcd_ && random_.Chance(1, 3) ? 3 - cluster : cluster,
+               random_.Between(1, Pick(random_, {60'000, kSecond})));
+      line.amount =
+          first == kStandbySwitchover && random_.Chance(1, 2) ? random_.Between(1, 40'000) : 0;
+      at_us_ += random_.Between(0, Pick(random_, {50'000, kSecond}));
+    }
+    if (!random_.Chance(1, 24)) {
+      Line(kind, cluster, Pick(random_, {3, 60, 60, 60}) * kSecond).amount = amount;
+    }
+    at_us_ += random_.Between(2 * kSecond, 7 * kSecond);
+  }
+
+  void SwitchOver(std::uint16_t at, bool is_last) {
+    // After the last fault, the switchover is completed in any case.
+    if (!is_last || random_.Chance(2, 3)) {
+      Step(FaultKind::kStandbySwitchover, at);
+    }
+    if (has_etcd_ && random_.Chance(1, 6)) {
+      Line(FaultKind::kEtcdAlarm, 1, 0).at =
+          SimTime{} + Microseconds(at_us_ - random_.Between(0, std::min(at_us_, 3 * kSecond)));
+    }
+  }
+
+  void Replay() {
+    if (!random_.Chance(1, 10)) {
+      Line(FaultKind::kClosePorts, 1,
+           random_.Chance(1, 8) ? random_.Between(1, 6 * kSecond) : kHour);
+      at_us_ += 2 * kSecond;
+    }
+    Step(FaultKind::kStandbyReplay, 2);
+  }
+
+  void LoseSource() {
+    Line(FaultKind::kSeparate, 2, random_.Between(1, 8 * kSecond));
+    at_us_ += random_.Between(0, 2 * kSecond);
+    if (random_.Chance(2, 3)) {
+      Line(FaultKind::kCrashAll, 1, random_.Between(kSecond, 8 * kSecond));
+    }
+    Step(FaultKind::kStandbyPromote, 2, random_.Between(0, 1));
+    if (!has_etcd_ && random_.Chance(1, 2)) {
+      random_.Chance(1, 2) ? Step(FaultKind::kStandbyPromote, 1, 1)
+                           : Step(FaultKind::kStandbyFollow, 1);
+    }
+  }
+
+  void RestoreSource() {
+    Fault& restore = Line(FaultKind::kRestore, 1, 0);
+    restore.amount = random_.Between(1, kSecond);
+    restore.to = 3;
+    at_us_ += random_.Between(0, 4 * kSecond);
+    Line(FaultKind::kReplaceCluster, 1, 0).to = 3;
+    at_us_ += 2 * kSecond;
+    SwitchOver(2, /*is_last=*/true);
+  }
+
+  Random random_;
+  Draft& plan_;
+  const bool has_etcd_ = plan_.settings.etcd_release != kNoEtcd;
+  std::int64_t at_us_ = 0;
+};
+
+void DrawStandby(Random random, Draft& plan) {
+  Settings& settings = plan.settings;
+  settings.node_tasks = 1;
+  settings.auth = Pick(random, {0, 1});
+  settings.etcd_release = Pick(random, {kNoEtcd, kNoEtcd, kNoEtcd, kEtcd3516, kEtcd3536, kEtcd371});
+  settings.remote_watch_delay_us = random.Chance(1, 2) ? random.Between(1, 250'000) : 0;
+  settings.fault_phase_us = StandbySteps(random.Child(0), plan).Add();
+  AddLines(1, settings, random.Child(1), plan);
+  AddLines(2, settings, random.Child(2), plan);
+  // A replay needs the history since the switchover.
+  if (HasFault(plan, FaultKind::kStandbyReplay) && random.Chance(3, 4)) {
+    settings.history_age_us = 0;
+    settings.history_bytes = Settings().history_bytes;
+    settings.history_revisions_max = 0;
+    std::erase_if(plan.operations, [](const PlannedOperation& each) {
+      return each.cluster == 2 &&
+             (each.action == ClientAction::kCompact || each.action == ClientAction::kAuthAdmin);
+    });
+  }
+  if (HasFault(plan, FaultKind::kRestore)) {
+    AddLines(3, DeployedSettings(1, 1), random.Child(3), plan);
+  }
+}
+
+// The old cluster keeps its clients. The same files may be restored twice.
+void DrawSuccessors(Random random, Draft& plan) {
+  plan.settings.fault_phase_us = random.Between(8 * kSecond, 12 * kSecond);
+  AddLines(1, plan.settings, random.Child(1), plan);
+  for (std::uint16_t to = 2; to <= 3; ++to) {
+    Fault& step = plan.Add(random.Chance(1, 2) ? FaultKind::kRestore : FaultKind::kRecover,
+                           random.Between(kSecond, 5 * kSecond), 1 + random.Below(plan.nodes()));
+    step.amount = random.Between(1, kSecond);
+    step.to = to;
+    AddLines(to, DeployedSettings(3, 3), random.Child(to), plan);
+  }
+}
+
+// Some sequences of accidents occur only once in 200 clusters, so a plan has several.
+void DrawVolumeAccidents(Random random, Draft& plan) {
+  using enum FaultKind;
+  constexpr FaultKind kAccidents[] = {kGrow,          kShrink,         kStartCopies,
+                                      kLoseVolumes,   kLoseVolumes,    kRevertVolumes,
+                                      kRevertVolumes, kCorruptVolumes, kRestoreVolume};
+  plan.settings.nodes = 1;
+  plan.settings.fault_phase_us = 20 * kSecond;
+  for (std::uint16_t cluster = 2; cluster <= 7; ++cluster) {
+    std::int64_t at_us = 0;
+    const auto add = [&](FaultKind kind) {
+      Fault& step = plan.Add(kind, at_us, 1);
+      step.cluster = cluster;
+      step.amount = random.Between(1, kSecond);
+      // The first machine's flags may describe a cluster of one.
+      for (bool is_first = true; RowOf(kind).group && (is_first || random.Chance(1, 2));
+           is_first = false) {
+        step.group |= std::uint64_t{1} << (is_first && random.Chance(1, 3) ? 0 : random.Below(5));
+      }
+      at_us += kind == kSaveVolumes ? 1 : random.Between(1, 4 * kSecond);
+    };
+    add(kDeploy);
+    if (random.Chance(1, 2)) {
+      add(kGrow);
+    }
+    for (int accidents = 0; accidents < 3; ++accidents) {
+      add(kAccidents[random.Below(std::size(kAccidents))]);
+      if (random.Chance(1, 3)) {
+        add(kSaveVolumes);
+      }
+    }
+    add(kMixHistories);
+    AddLines(cluster, DeployedSettings(3, 3), random.Child(cluster), plan);
+  }
+}
+
+}  // namespace
+
+void DrawProcedure(Random random, Draft& plan) {
+  // The tasks of a standby have timeouts of seconds, and need the limits of a real server.
+  Settings& settings = plan.settings;
+  const Settings defaults;
+  settings.nodes = Pick(random, {1, 3, 3});
+  settings.spares = settings.repair = settings.upgrade = settings.data_bytes_max = 0;
+  settings.tiny_thresholds = std::min<std::int64_t>(settings.tiny_thresholds, 1);
+  settings.pending_requests_max = defaults.pending_requests_max;
+  settings.uncommitted_bytes_max = defaults.uncommitted_bytes_max;
+  const std::int64_t kind = Pick(random, {0, 0, 0, 1, 2, 2});
+  (kind == 0   ? DrawStandby
+   : kind == 1 ? DrawSuccessors
+               : DrawVolumeAccidents)(random.Child(0), plan);
+}
+
+}  // namespace lockstep::sim::generate

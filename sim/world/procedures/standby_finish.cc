@@ -1,0 +1,263 @@
+// The methods of StandbyProcedure that run after the faults.
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/method_table.h"
+#include "sim/world/procedures/standby.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+
+std::vector<Cluster*> StandbyProcedure::Finish() {
+  is_finishing_ = true;
+  world_.cluster(2).Heal();
+  const auto await_tasks = [this] {
+    while (!admin_.idle()) {
+      world_.Step();
+    }
+  };
+  await_tasks();
+  admin_.StartTask([this] { Complete(); });
+  await_tasks();
+  std::vector<Cluster*> writers;
+  for (std::size_t site = 0; site < sites_.size(); ++site) {
+    Cluster& cluster = ClusterAt(site);
+    if (cluster.plan().settings.is_deployed) {
+      continue;  // its own procedure ends it
+    }
+    if (is_complete_ && Lineage::IsWritable(cluster) && cluster.is_open()) {
+      writers.push_back(&cluster);
+    } else {
+      cluster.ResetClients(/*is_open=*/false);
+      cluster.CheckClients();
+      cluster.ShutDown();
+    }
+  }
+  return writers;
+}
+
+void StandbyProcedure::Require(const std::string& what, absl::FunctionRef<bool()> condition) {
+  const auto is_beyond_repair = [this] {
+    return std::ranges::any_of(sites_, [](const Site& site) {
+      return !site.cluster->MajorityIsLeft() || site.cluster->judge().HasSeenAlteredData();
+    });
+  };
+  const Duration bound = Seconds(60) + ClusterAt(1).SettlingBound();
+  if (is_complete_ && !admin_.Await(bound, [&] { return is_beyond_repair() || condition(); })) {
+    Administrator::Fail("standby", what, ", but does not within ", bound.ns / kMillion,
+                        " ms without faults. ", last_result_);
+  }
+  is_complete_ = is_complete_ && !is_beyond_repair();
+}
+
+void StandbyProcedure::Complete() {
+  is_complete_ = true;
+  RepeatLastLink();
+  const bool had_taken_over = Lineage::IsWritable(ClusterAt(1)) && lineage_.is_linked();
+  if (is_complete_ && lineage_.is_linked() && !had_taken_over &&
+      Lineage::IsWritable(ClusterAt(0)) && sites_[0].closures == 0) {
+    admin_.StartTask([this] { HoldLease(0); });
+  } else if (is_complete_ && had_taken_over) {
+    admin_.StartTask([this] { HoldLease(1); });
+  }
+  Require("the procedure must end with one cluster that accepts writes",
+          [this] { return Advance(); });
+  if (!is_complete_) {
+    return;
+  }
+  const std::size_t writer = Lineage::IsWritable(ClusterAt(1)) && lineage_.is_linked() ? 1 : 0;
+  if (lineage_.is_linked() && !lineage_.may_have_diverged() &&
+      ModelAt(1 - writer).mode() != kv::ClusterMode::kSeeding &&
+      ModelAt(1 - writer).mode() != kv::ClusterMode::kFollowing) {
+    CheckClientsCanMove(writer);
+  }
+  admin_.Await(Seconds(30), [this] { return admin_.environment().task_count() == 1; });
+  while (sites_.at(writer).closures > 0) {
+    SetPortsClosed(writer, false);
+  }
+  v1::RetireRequest retire;
+  retire.set_force(true);
+  Require("`retire` must succeed", [&] {
+    const Status status = Command(writer, "Status", v1::StandbyStatusRequest());
+    return status.ok() &&
+           (status->predecessors().empty() || Command(writer, "Retire", retire).ok());
+  });
+}
+
+// A `follow` or `replay` that has failed during the faults must succeed now, if the manual allows it.
+void StandbyProcedure::RepeatLastLink() {
+  if (!last_link_.has_value() || lineage_.may_have_diverged()) {
+    return;
+  }
+  const std::size_t site = last_link_->cluster - 1U;
+  const bool is_fenced = ModelAt(site).mode() == kv::ClusterMode::kFenced;
+  const bool is_empty = !lineage_.is_linked() && !ClusterAt(site).is_open();
+  const bool is_allowed =
+      last_link_->kind == FaultKind::kStandbyReplay
+          ? sites_[0].closures > 0 && lineage_.is_linked() && Lineage::IsWritable(ClusterAt(1))
+          : (is_fenced || is_empty) && Lineage::IsWritable(ClusterAt(1 - site)) &&
+                sites_.at(1 - site).closures == 0;
+  if (is_allowed) {
+    Require(Describe(*last_link_) + " must succeed", [&] { return Run(*last_link_, site).ok(); });
+    ClusterAt(site).SetOpen(sites_.at(site).closures == 0);
+  }
+}
+
+bool StandbyProcedure::Advance() {
+  for (std::size_t site = has_etcd() ? 1 : 0; site < sites_.size(); ++site) {
+    const Status status = Command(site, "Status", v1::StandbyStatusRequest());
+    if (!status.ok()) {
+      return false;
+    }
+    const bool is_replay = status->mode() == v1::StandbyStatus::REPLAYING ||
+                           (status->mode() == v1::StandbyStatus::FENCED && status->switching());
+    if (!is_replay && status->mode() != v1::StandbyStatus::SEEDING &&
+        status->mode() != v1::StandbyStatus::FOLLOWING) {
+      continue;
+    }
+    // A real obstacle must be noticed: Lineage judges a switchover that succeeds.
+    if (status->switching() && random_.Chance(1, 2)) {
+      Run(FaultKind::kStandbyUndo, site).IgnoreError();
+      return false;
+    }
+    if (Run(FaultKind::kStandbySwitchover, site).ok() || FindObstacle(site) == nullptr) {
+      return false;
+    }
+    admin_.Note("the operator gives up, because ", FindObstacle(site));
+    if (is_replay) {
+      Run(status->switching() ? FaultKind::kStandbyUndo : FaultKind::kStandbyStopReplay, site)
+          .IgnoreError();
+      return false;
+    }
+    if (status->switching()) {
+      // An undo needs the source.
+      is_complete_ = !lineage_.may_have_diverged() && sites_.at(1 - site).closures == 0;
+      Run(FaultKind::kStandbyUndo, site).IgnoreError();
+      return !is_complete_;
+    }
+  }
+  const int writers =
+      (Lineage::IsWritable(ClusterAt(0)) ? 1 : 0) + (Lineage::IsWritable(ClusterAt(1)) ? 1 : 0);
+  // Each of two promotions may have fenced the other cluster. A guard cannot fence an etcd that it does not reach, or
+  // that would lose its permission checks.
+  if (writers != 1 && lineage_.is_linked() &&
+      (writers == 0 ? was_promoted_ || lineage_.may_have_diverged()
+                    : sites_[0].closures + sites_[1].closures > 0 || HasUnsafeAlarms())) {
+    is_complete_ = false;
+  }
+  return writers == 1 || !lineage_.is_linked() || !is_complete_;
+}
+
+bool StandbyProcedure::HasUnsafeAlarms() const {
+  // The version of a member that is down is unknown.
+  const bool has_all_members = std::ranges::all_of(
+      ClusterAt(0).judge().committed_membership().members, [this](const auto& member) {
+        const SimNode* const node = FindNode(ClusterAt(0).nodes(), member.first);
+        return node != nullptr && node->running();
+      });
+  return ModelAt(0).auth().is_enabled &&
+         (sites_[0].etcd_release == kEtcd3516 ||
+          (sites_[0].etcd_release == kEtcd3536 && !has_all_members));
+}
+
+const char* StandbyProcedure::FindObstacle(std::size_t site) const {
+  const Reference& own = ModelAt(site);
+  const Reference& other = ModelAt(1 - site);
+  if (lineage_.may_have_diverged()) {
+    return "a promotion, a restore or a lost fence may have forked the history";
+  }
+  if (own.mode() == kv::ClusterMode::kSeeding || own.mode() == kv::ClusterMode::kFollowing) {
+    return HasUnsafeAlarms()                  ? "the fence would turn off etcd's permission checks"
+           : sites_.at(1 - site).closures > 0 ? "the source's ports are closed"
+           : other.mode() == kv::ClusterMode::kSeeding ||
+                   other.mode() == kv::ClusterMode::kFollowing
+               ? "the source is a standby too"
+               : nullptr;
+  }
+  return !lineage_.is_linked()                        ? "etcd was never the source"
+         : own.store().compacted() > other.revision() ? "the history that etcd lacks is compacted"
+         : !HaveSameUsers(own.auth(), other.auth())   ? "etcd has other users"
+         : HasUnsafeAlarms()       ? "the fence would turn off etcd's permission checks"
+         : sites_[0].closures == 0 ? "clients can reach etcd"
+                                   : nullptr;
+}
+
+// A client that does not move keeps its lease for as long as its cluster confirms keep-alives.
+void StandbyProcedure::HoldLease(std::size_t site) {
+  constexpr std::int64_t kLease = 999'999'999'999;
+  constexpr std::int64_t kTtlSeconds = 4;
+  constexpr char kKey[] = "k-held";
+  pb::LeaseGrantRequest grant;
+  grant.set_id(kLease);
+  grant.set_ttl(kTtlSeconds);
+  pb::PutRequest put;
+  put.set_key(kKey);
+  put.set_lease(kLease);
+  pb::LeaseKeepAliveRequest keep_alive;
+  keep_alive.set_id(kLease);
+  const SimTime began = world_.now();
+  if (lineage_.may_have_diverged() ||
+      !Call<pb::LeaseGrantResponse>(site, methods::kLeaseGrant.path, grant).ok() ||
+      !Call<pb::PutResponse>(site, methods::kPut.path, put).ok()) {
+    return;
+  }
+  for (SimTime sent = began; sent < began + Seconds(3 * kTtlSeconds);
+       admin_.RunFor(Milliseconds(500))) {
+    sent = world_.now();
+    const auto response =
+        Call<pb::LeaseKeepAliveResponse>(site, methods::kLeaseKeepAlive.path, keep_alive);
+    if (!response.ok() || response->ttl() == 0) {
+      return;
+    }
+    const Cluster& other = ClusterAt(1 - site);
+    const auto& expiries = ModelAt(1 - site).expiries();
+    if (std::ranges::any_of(
+            expiries, [](const Reference::Expiry& each) { return each.id.value == kLease; }) &&
+        ClusterAt(site).fault_free().HasLasted(sent - began, sent) &&
+        ClusterAt(1 - site).fault_free().HasLasted(sent - began, sent)) {
+      Administrator::Fail("standby", "a lease has expired in cluster ", other.number(),
+                          ", but cluster ", ClusterAt(site).number(), " still renews it");
+    }
+  }
+}
+
+void StandbyProcedure::CheckClientsCanMove(std::size_t to) {
+  // Patroni takes a lower term under the same cluster ID for a stale member.
+  std::array<pb::ResponseHeader, 2> headers;
+  for (const std::size_t site : {1 - to, to}) {
+    Require("each cluster must report its status", [&] {
+      const auto status =
+          Call<pb::StatusResponse>(site, methods::kStatus.path, pb::StatusRequest());
+      headers.at(site) = status.value_or(pb::StatusResponse()).header();
+      return status.ok();
+    });
+  }
+  if (is_complete_ && headers[0].cluster_id() == headers[1].cluster_id() &&
+      headers.at(to).raft_term() < headers.at(1 - to).raft_term()) {
+    Administrator::Fail("standby", "cluster ", to + 1, " has taken over in term ",
+                        headers.at(to).raft_term(), ", but clients have seen term ",
+                        headers.at(1 - to).raft_term(), " under the same cluster ID");
+  }
+  // A client that goes back to etcd logs in again only if its token is refused.
+  pb::AuthUserAddRequest user;
+  user.set_name("mover");
+  user.set_password("secret");
+  pb::AuthenticateRequest login;
+  login.set_name(user.name());
+  login.set_password(user.password());
+  if (!has_etcd() || to != 1 ||
+      !Call<pb::AuthUserAddResponse>(1, methods::kUserAdd.path, user).ok()) {
+    return;
+  }
+  if (const auto token = Call<pb::AuthenticateResponse>(1, methods::kAuthenticate.path, login);
+      token.ok() && EtcdAwaitsToken(token->token())) {
+    Administrator::Fail("standby", "etcd would not refuse the token ", token->token(),
+                        " until it has applied that index");
+  }
+}
+
+}  // namespace lockstep::sim
