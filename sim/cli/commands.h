@@ -62,8 +62,12 @@ struct PlanSource {
   std::optional<std::string> file;    // the path of a plan
   Budget budget = Budget::kWithin;    // for `seed`: whether faults stay within the fault model
   const Application* application = nullptr;
-  PlanParameters parameters = {};  // in place of the plan's values
+  PlanParameters parameters = {};              // in place of the plan's values
+  std::optional<std::uint64_t> run_seed = {};  // for `file`: in place of its `seed` line
 };
+
+// Throws UsageError if the file is not a valid plan.
+Plan LoadPlan(const PlanSource& source);
 
 struct RunCommand {
   PlanSource plan;

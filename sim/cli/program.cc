@@ -274,6 +274,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
       run_app->add_option("--seed", run.plan.seed, "Seed from which the plan is generated");
   auto* plan = run_app->add_option("--plan", run.plan.file, "Path to a plan to run");
   seed->excludes(plan);
+  constexpr char kRunSeedHelp[] = "Run seed, in place of the plan's seed line";
+  run_app->add_option("--run-seed", run.plan.run_seed, kRunSeedHelp)->needs(plan);
   run_app->add_flag("--trace", run.trace, "Print every event, one per line");
   run_app->add_option("--trace-json", run.trace_json,
                       "Path to write the trace to, as JSON lines; - is standard output");
@@ -313,6 +315,10 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   hunt_app->add_flag("--double-check", hunt.double_check,
                      "Run each seed twice and compare the traces");
   add_beyond(hunt_app, &hunt.budget);
+  auto* hunt_plan = hunt_app
+                        ->add_option("--plan", hunt.plan_file,
+                                     "Path to a plan to run with each seed as its run seed")
+                        ->excludes("--beyond");
   hunt_app->add_flag("--keep-going", hunt.keep_going, "Continue after a failure");
   hunt_app->add_flag("--probes", hunt.lists_probes,
                      "List how often each fault, operation and coverage probe occurred");
@@ -340,6 +346,7 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   auto* shrink_plan =
       shrink_app->add_option("--plan", shrink.plan.file, "Path to a plan that fails");
   shrink_seed->excludes(shrink_plan);
+  shrink_app->add_option("--run-seed", shrink.plan.run_seed, kRunSeedHelp)->needs(shrink_plan);
   shrink_app->add_option("--out", shrink.out_file,
                          "Path to write the shrunk plan to; default: standard output");
   shrink_app->add_option("--time", shrink_time, "Time limit; default: 2m");
@@ -490,6 +497,18 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
     hunt.shrink_time = ParseTime(hunt_shrink_time).value_or(hunt.shrink_time);
     if (!hunt.seeds.has_value() && !hunt.time.has_value()) {
       throw UsageError("hunt needs --seeds N, --time T or both");
+    }
+    if (hunt_plan->count() > 0) {
+      if (serve && serve->has_command()) {
+        throw UsageError("--plan excludes a command after --; use serve --plan");
+      }
+      hunt.plan = LoadPlan({.seed = {},
+                            .file = hunt.plan_file,
+                            .application = application,
+                            .parameters = hunt.parameters});
+      if (hunt.plan->settings.serves_program) {
+        throw UsageError("--plan: the plan needs an external program; use serve --plan");
+      }
     }
     if (hunt_dry_run) {
       if (serve.has_value()) {

@@ -208,6 +208,16 @@ class StopAt final : public story::Listener {
 };
 
 // Throws UsageError if the file cannot be read or parsed.
+// Returns the flags that load `plan` again.
+std::string SourceFlags(const PlanSource& source, const Plan& plan) {
+  return (source.file.has_value() ? "--plan " + ShellQuoted(*source.file)
+                                  : "--" + NameOf(*plan.origin)) +
+         (source.run_seed.has_value() ? " --run-seed " + std::to_string(plan.seed) : "") +
+         ParameterFlags(source.parameters);
+}
+
+}  // namespace
+
 Plan LoadPlan(const PlanSource& source) {
   if (!source.file.has_value()) {
     return WithParameters(DrawPlan(*source.seed, source.budget, source.application),
@@ -218,17 +228,9 @@ Plan LoadPlan(const PlanSource& source) {
   if (!plan.has_value()) {
     throw UsageError(error);
   }
+  plan->seed = source.run_seed.value_or(plan->seed);
   return WithParameters(*std::move(plan), source.parameters);
 }
-
-// Returns the flags that load `plan` again.
-std::string SourceFlags(const PlanSource& source, const Plan& plan) {
-  return (source.file.has_value() ? "--plan " + ShellQuoted(*source.file)
-                                  : "--" + NameOf(*plan.origin)) +
-         ParameterFlags(source.parameters);
-}
-
-}  // namespace
 
 int Run(const RunCommand& command, const std::string& program) {
   const bool has_application = command.plan.application != nullptr;

@@ -24,6 +24,7 @@
 #include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/worker_pool.h"
+#include "sim/plan/format/text.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
 
@@ -109,6 +110,9 @@ class Hunter {
     if (options_.external != nullptr) {
       record_.program += "-" + std::to_string(FingerprintOf(options_.external->Identity()));
     }
+    if (options_.plan.has_value()) {
+      record_.program += "-" + std::to_string(FingerprintOf(WritePlan(*options_.plan)));
+    }
     record_.program += ParameterFlags(HuntedPlan(options_.first_seed, options_).parameters);
     if (!std::filesystem::exists(RecordFile())) {
       return;
@@ -126,7 +130,8 @@ class Hunter {
       throw std::runtime_error(RecordFile() + " is of another build of this program" +
                                (options_.external != nullptr      ? ", or of another command line"
                                 : options_.application != nullptr ? ", or has other parameters"
-                                                                  : ""));
+                                                                  : "") +
+                               ", or has another --plan");
     }
     if (earlier->first_seed != record_.first_seed ||
         earlier->double_check != record_.double_check || earlier->beyond != record_.beyond) {
@@ -357,6 +362,11 @@ class Hunter {
 }  // namespace
 
 Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options) {
+  if (options.plan.has_value()) {
+    Plan plan = *options.plan;
+    plan.seed = seed;
+    return plan;
+  }
   return WithParameters(DrawPlan(seed, options.budget, options.application), options.parameters);
 }
 

@@ -75,6 +75,10 @@ struct HuntOptions {
   const Application* application = nullptr;  // null: the store itself
   const ExternalSubject* external = nullptr;
   PlanParameters parameters = {};  // in place of the application's defaults
+
+  // If set, every run has this plan, and the hunt's seeds are its run seeds.
+  std::optional<Plan> plan = {};
+  std::string plan_file = {};  // the path from which `plan` was read
 };
 
 Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options);

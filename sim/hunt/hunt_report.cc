@@ -224,7 +224,10 @@ bool Close(File file) {
 }  // namespace
 
 std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
-  return NameOf(PlanOrigin{failure.seed, options.budget == Budget::kBeyond}) +
+  return (options.plan.has_value()
+              ? absl::StrFormat("plan %s --run-seed %d", ShellQuoted(options.plan_file),
+                                failure.seed)
+              : NameOf(PlanOrigin{failure.seed, options.budget == Budget::kBeyond})) +
          ParameterFlags(options.parameters);
 }
 

@@ -69,6 +69,9 @@ endforeach
 test('sim artifacts', debian_python, args : [pytest_args, files('artifacts_test.py')],
   depends : lockstep_sim, protocol : 'tap', timeout : 960)
 
+test('sim run seeds', debian_python, args : [pytest_args, files('hunt/run_seeds_test.py')],
+  depends : lockstep_sim, protocol : 'tap', timeout : 960)
+
 story_pages = executable('story_pages', files('report/story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [prelinked_sim_dep, unoptimized_dep])
 test('story_browser', debian_python,

@@ -19,6 +19,7 @@
 
 #include "absl/strings/str_split.h"
 #include "sim/hunt/hunt_record.h"
+#include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
 
@@ -86,6 +87,24 @@ TEST_F(HuntTest, CountsWhatEverySeedDid) {
             std::string::npos)
       << said_;
   EXPECT_NE(said_.find("300 passed, 0 failed\n"), std::string::npos) << said_;
+}
+
+TEST_F(HuntTest, RunsOnePlanWithEachRunSeed) {
+  HuntOptions options{.seeds = 9, .shrink = false, .folder = folder_};
+  options.plan = DrawPlan(100, Budget::kWithin, nullptr);
+  options.plan_file = "a plan";
+  options.run = Runs([](std::uint64_t seed) {
+    return seed == 4 ? std::optional(Failure{"property", "text"}) : std::nullopt;
+  });
+  EXPECT_EQ(Hunt(options), kExitFailure);
+  EXPECT_NE(said_.find("lockstep-sim run --plan 'a plan' --run-seed 4\n"), std::string::npos)
+      << said_;
+  options.plan->seed = 4;
+  std::string error;
+  const std::optional<Plan> saved =
+      ReadPlanFile(folder_ + "/01-property/plan.txt", nullptr, &error);
+  ASSERT_TRUE(saved.has_value()) << error;
+  EXPECT_EQ(WritePlan(*saved), WritePlan(*options.plan));
 }
 
 TEST_F(HuntTest, ACleanSummaryFitsATerminal) {
