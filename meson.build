@@ -81,8 +81,8 @@ cpp.has_header('utf8cpp/utf8.h', required : true)
 absl_dep = [dependency('absl_statusor'), dependency('absl_btree'), dependency('absl_flat_hash_map'),
   dependency('absl_str_format'), dependency('absl_strings')]
 
-# Each translation unit parses the same headers and instantiates the same templates again. Targets are therefore few,
-# and each is one unit (a unity build). Private names must be unique within a target.
+# Each translation unit parses the same headers and instantiates the same templates again. Each target is therefore
+# one unit (a unity build). Private names must be unique within a target.
 unity_options = ['unity=on', 'unity_size=1000']
 unity = get_option('grouped') ? unity_options : []
 test_unity = get_option('grouped_tests') ? unity_options : unity
@@ -98,7 +98,7 @@ if test_unity.length() > 0
 endif
 
 # Cold code, where programs spend little of their time, is optimized for size, which takes the compiler less time.
-# The linker keeps the first copy of each template, so lockstepd and lockstep-sim link their other libraries first.
+# The linker keeps the first copy of each template, so the programs link their other libraries first.
 cold = {'override_options' : unity}
 if get_option('optimization') == '2'
   cold = {'override_options' : unity + ['optimization=s'],
@@ -109,8 +109,8 @@ endif
 # For tests and generated code. Sanitizers need the line tables for their reports.
 no_line_tables = get_option('buildtype') == 'debugoptimized' and get_option('b_sanitize') == 'none' ? ['-g0'] : []
 no_warnings = ['warning_level=0', 'werror=false']
-# Messages with descriptors cannot share a unit, because protoc repeats their private names.
 generated_code = {'cpp_args' : no_line_tables, 'override_options' : ['unity=off'] + no_warnings}
+generated_group = generated_code + {'override_options' : unity + no_warnings}
 
 # The layers, lowest first. `core` and `sim` build without gRPC.
 with_grpc = get_option('grpc')

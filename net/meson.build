@@ -8,10 +8,14 @@ peer_proto_lib = static_library('net_peer_proto', peer_pb, include_directories :
   dependencies : [protobuf_lite_dep], kwargs : generated_code)
 
 # The messages of both client APIs. Nodes serve them, also in the simulator.
+admin_proto_lib = static_library('net_admin_proto', admin_pb, service_headers, peer_pb[1],
+  include_directories : root_inc, dependencies : protobuf_dep,
+  cpp_args : no_line_tables + cold.get('cpp_args', []), override_options : cold['override_options'] + no_warnings)
 net_proto_lib = static_library('net_proto', service_pb, service_headers, peer_pb[1],
+  objects : admin_proto_lib.extract_all_objects(recursive : false),
   include_directories : root_inc, dependencies : protobuf_dep, kwargs : generated_code)
-etcd_proto_lib = static_library('net_etcd_proto', etcd_pb, include_directories : root_inc,
-  dependencies : protobuf_dep, kwargs : generated_code)
+etcd_proto_lib = static_library('net_etcd_proto', etcd_pb, etcd_headers, include_directories : root_inc,
+  dependencies : protobuf_dep, kwargs : generated_group)
 etcd_proto_dep = declare_dependency(link_with : etcd_proto_lib, sources : etcd_headers,
   dependencies : protobuf_dep)
 

@@ -10,7 +10,7 @@ ctl_logic_dep = declare_dependency(link_with : ctl_logic_lib, dependencies : nod
 if with_grpc and not is_subproject
   # What the simulator's library and the node's have in common, beside the client (docs/develop/library.md).
   common_lib = static_library('lockstep-common', install : true,
-    link_whole : [storage_lib, node_services_lib, node_base_lib, node_files_lib, ctl_logic_lib])
+    link_whole : [storage_lib, node_services_lib, node_base_lib, node_files_lib, node_procedures_lib, ctl_logic_lib])
   common_system_deps = [sqlite_dep, deflate_dep, zstd_dep, absl_dep]
 endif
 if 'node' not in libraries
@@ -61,5 +61,5 @@ install_data('packaging/monitoring/alerts.yml', 'packaging/monitoring/dashboard.
 install_data('packaging/node.toml', install_dir : get_option('sysconfdir') / 'lockstep',
   install_tag : 'server')
 
-lockstep_bench = executable('lockstep-bench', files('tools/bench/main.cc'), dependencies : bench_dep,
-  install : true, install_tag : 'tools')
+lockstep_bench = executable('lockstep-bench', link_whole : [bench_load_lib, rpc_lib, bench_main_lib],
+  dependencies : bench_dep, install : true, install_tag : 'tools')

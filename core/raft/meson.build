@@ -1,9 +1,11 @@
-core_src += files('cluster_version.cc', 'learner_tracker.cc', 'log_retention.cc', 'transfer_policy.cc',
-  'config.cc', 'durability.cc', 'forwarded_reads.cc', 'log_writer.cc', 'invariants.cc', 'log.cc', 'membership.cc',
-  'membership_change.cc', 'membership_claims.cc', 'membership_history.cc', 'foreign_nodes.cc', 'node.cc',
-  'failure_detector.cc', 'role_state.cc', 'node_membership.cc', 'node_reads.cc',
-  'node_snapshots.cc', 'node_state.cc', 'node_transfer.cc', 'progress.cc', 'reads.cc', 'round_times.cc', 'snapshot_receiver.cc', 'snapshot_sender.cc', 'spilled_log.cc',
-  'state_sink.cc', 'window.cc')
+core_units += {
+  'raft' : files('cluster_version.cc', 'config.cc', 'durability.cc', 'failure_detector.cc', 'foreign_nodes.cc',
+    'forwarded_reads.cc', 'invariants.cc', 'learner_tracker.cc', 'log.cc', 'log_retention.cc', 'log_writer.cc',
+    'membership.cc', 'membership_change.cc', 'membership_claims.cc', 'membership_history.cc', 'node.cc',
+    'node_membership.cc', 'node_reads.cc', 'node_snapshots.cc', 'node_state.cc', 'node_transfer.cc', 'progress.cc',
+    'reads.cc', 'role_state.cc', 'round_times.cc', 'snapshot_receiver.cc', 'snapshot_sender.cc', 'spilled_log.cc',
+    'state_sink.cc', 'transfer_policy.cc', 'window.cc'),
+}
 
 membership_proto = custom_target('core_raft_membership',
   input : 'membership.proto',

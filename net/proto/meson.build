@@ -5,18 +5,29 @@ proto_build = meson.project_build_root()
 protoc_args = ['--proto_path=' + proto_root, '--dependency_out=@DEPFILE@',
   '--cpp_out=' + proto_build]
 
+# protoc gives two arrays the same private names in each file. With a suffix for them, files can share a unit.
+sed = generator(find_program('sed'), output : '@PLAINNAME@', capture : true,
+  arguments : ['-E', '@EXTRA_ARGS@', '@INPUT@'])
+add_suffix = 's/ schemas| file_default_instances/&_@0@/g'
+
 peer_pb = custom_target('peer_pb', input : 'peer.proto', output : ['peer.pb.cc', 'peer.pb.h'],
   depfile : 'peer.pb.d', command : [protoc, protoc_args, 'net/proto/peer.proto'])
 
 # The messages of the services, which need no gRPC. What a client speaks is installed with the library.
 service_pb = []
+admin_pb = []
 service_headers = []
 foreach base : ['kv', 'cluster', 'inspect', 'limits', 'standby', 'forming', 'health']
   is_public = with_grpc and base in ['kv', 'cluster', 'inspect', 'limits', 'standby']
   messages = custom_target(base + '_pb', input : base + '.proto', output : [base + '.pb.cc', base + '.pb.h'],
     depfile : base + '.pb.d', command : [protoc, protoc_args, 'net/proto/' + base + '.proto'],
     install : is_public, install_dir : [false, public_headers / 'net/proto'], install_tag : [false, 'devel'])
-  service_pb += messages[0]
+  # `health` is in no group, because an application may link a copy of its own.
+  if base in ['kv', 'health']
+    service_pb += messages[0]
+  else
+    admin_pb += sed.process(messages[0], extra_args : add_suffix.format(base))
+  endif
   service_headers += messages[1]
   if is_public
     install_data(base + '.proto', install_dir : public_headers / 'net/proto', install_tag : 'devel')
@@ -48,10 +59,11 @@ if with_grpc
   reflection_pb = []
   reflection_headers = []
   foreach base : ['reflection_v1', 'reflection_v1alpha']
-    reflection_pb += custom_target(base + '_pb', input : base + '.proto',
+    messages = custom_target(base + '_pb', input : base + '.proto',
       output : [base + '.pb.cc', base + '.pb.h'], depfile : base + '.pb.d',
       command : [protoc, protoc_args, 'net/proto/' + base + '.proto'])
-    reflection_headers += reflection_pb[-1][1]
+    reflection_pb += sed.process(messages[0], extra_args : add_suffix.format(base))
+    reflection_headers += messages[1]
   endforeach
 endif
 

@@ -19,12 +19,18 @@ node_files_lib = static_library('node_files', node_files_lib_src, include_direct
   dependencies : node_base_dep, kwargs : cold)
 node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)
 
-# A running node: its replica, both client APIs, and bootstrap, join and repair.
-node_services_src = [node_runtime_src, node_auth_src, node_backup_src, node_standby_src, node_membership_src,
-  node_native_src, node_etcd_src, node_assembly_src]
-node_services_lib = static_library('node_services', node_services_src, include_directories : root_inc,
+# Bootstrap, join, repair, backups and switchovers.
+node_procedures_lib = static_library('node_procedures', node_backup_src, node_standby_src, node_membership_src,
+  include_directories : root_inc, dependencies : node_files_dep, kwargs : cold)
+
+# A running node: its replica, and both client APIs in a unit of their own.
+node_apis_lib = static_library('node_apis', node_native_src, node_etcd_src, include_directories : root_inc,
   dependencies : node_files_dep, override_options : unity)
-node_services_dep = declare_dependency(dependencies : node_files_dep, link_with : node_services_lib)
+node_services_lib = static_library('node_services', node_runtime_src, node_auth_src, node_replication_src,
+  node_assembly_src, objects : node_apis_lib.extract_all_objects(recursive : false), include_directories : root_inc,
+  dependencies : node_files_dep, override_options : unity)
+node_services_dep = declare_dependency(dependencies : node_files_dep,
+  link_with : [node_services_lib, node_procedures_lib])
 
 # The libraries that each request passes through; see `cold` in the top-level meson.build.
 request_path_libs = [core_lib, storage_lib, node_services_lib, node_base_lib]

@@ -55,8 +55,8 @@ rpc_src = files(
 )
 rpc_system_deps = [nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
 rpc_deps = [node_base_dep, os_dep] + rpc_system_deps
-reflection_lib = static_library('reflection', reflection_pb, include_directories : root_inc,
-  dependencies : protobuf_dep, kwargs : generated_code)
+reflection_lib = static_library('reflection', reflection_pb, reflection_headers, include_directories : root_inc,
+  dependencies : protobuf_dep, kwargs : generated_group)
 rpc_lib = static_library('rpc', rpc_src, reflection_headers, link_whole : reflection_lib,
   cpp_args : rpc_args, include_directories : root_inc,
   dependencies : rpc_deps, override_options : unity)

@@ -10,7 +10,7 @@ foreach base : ['kv', 'auth', 'rpc', 'lock', 'election', 'lease']
   if is_public
     install_data(base + '.proto', install_dir : public_headers / 'net/proto/etcd', install_tag : 'devel')
   endif
-  etcd_pb += messages
+  etcd_pb += sed.process(messages[0], extra_args : add_suffix.format(base))
   etcd_headers += messages[1]
 endforeach
 
