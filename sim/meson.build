@@ -24,9 +24,10 @@ subdir('hunt')
 
 # Hunts and the command line. CLI11 is heavy to compile: it is in program.cc alone.
 sim_cli_src = sim_hunt_src + files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc')
+libdw_dep = dependency('libdw')
 sim_cli_lib = static_library('sim_cli', sim_cli_src, objects : sim_version_lib.extract_all_objects(recursive : false),
-  dependencies : [sim_dep, dependency('CLI11')], kwargs : own + cold)
-sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_dep)
+  dependencies : [sim_dep, libdw_dep, dependency('CLI11')], kwargs : own + cold)
+sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : [sim_dep, libdw_dep])
 meson.override_dependency('lockstep-sim', sim_cli_dep)
 if is_subproject
   subdir_done()
@@ -40,7 +41,7 @@ if with_grpc
     link_whole : [sim_lib, sim_disk_lib, sim_check_lib, sim_cli_lib])
   pkgconfig.generate(name : 'lockstep-sim', filebase : 'lockstep-sim', subdirs : 'lockstep',
     description : 'the deterministic simulator of Lockstep, for applications and state machines of your own',
-    libraries : ['-L${libdir}', '-llockstep-sim', '-llockstep-common'] + common_system_deps,
+    libraries : ['-L${libdir}', '-llockstep-sim', '-llockstep-common', libdw_dep] + common_system_deps,
     requires : 'lockstep')
 endif
 

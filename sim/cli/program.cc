@@ -334,6 +334,14 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   hunt_app
       ->add_flag("--resume", hunt.resume, "Resume the hunt in the --out directory, if there is one")
       ->needs(hunt_out);
+  // A function, because CLI11 would take an empty value for none.
+  hunt_app
+      ->add_option_function<std::string>(
+          "--changed-since", [&](const std::string& commit) { hunt.changed_since = commit; },
+          "Git commit; prefer seeds that reach the code changed since then, and list "
+          "changed code that no seed reaches")
+      ->type_name("COMMIT")
+      ->excludes("--plan", "--resume");
   hunt_app->add_flag("--json", hunt.json,
                      "Print the summary as JSON, and all other output to standard error");
   hunt_app->add_flag("--dry-run", hunt_dry_run, "Validate the options and exit");
@@ -490,6 +498,9 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   if (hunt_app->parsed()) {
     hunt.time = ParseTime(hunt_time);
     if (serve && serve->has_command()) {
+      if (hunt.changed_since.has_value()) {
+        throw UsageError("--changed-since excludes a command after --");
+      }
       hunt.shrink_time = Seconds(300);  // one run may wait for a minute
       hunt.adapts_jobs = has_auto_jobs;
       hunt.jobs = has_auto_jobs ? 2 : hunt.jobs;

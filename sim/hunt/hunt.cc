@@ -16,10 +16,13 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "sim/hunt/application_report.h"
+#include "sim/hunt/breakpoints.h"
+#include "sim/hunt/changed_code.h"
 #include "sim/hunt/crash_site.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/hunt/hunt_report.h"
 #include "sim/hunt/junit_report.h"
+#include "sim/hunt/seed_picker.h"
 #include "sim/hunt/shrink.h"
 #include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
@@ -77,19 +80,36 @@ class Hunter {
 
   int Run() {
     CatchInterrupts();
+    if (options_.changed_since.has_value()) {
+      WatchChangedCode();
+    }
     Begin();
     DiscardUnfinishedRuns();
     Search();
     DiscardUnfinishedRuns();
     const bool interrupted = Interrupted();
-    const HuntSummary summary{record_, LookInto(GroupByCause(record_.failures)), options_, program_,
-                              interrupted};
+    const HuntSummary summary{record_,     LookInto(GroupByCause(record_.failures)),
+                              options_,    program_,
+                              interrupted, change_};
     Tell(summary);
     return summary.Verdict().code;
   }
 
  private:
   // ---- Searching
+
+  void WatchChangedCode() {
+    change_.code = FindChangedCode(*options_.changed_since);
+    if (change_.code.lines.empty()) {
+      Say("no function of this program has changed, so the seeds run in order\n");
+      return;
+    }
+    PrepareBreakpoints(change_.code.lines);
+    change_.reach_counts.resize(change_.code.lines.size());
+    picker_.emplace(
+        options_.first_seed, [this](std::uint64_t seed) { return HuntedPlan(seed, options_); },
+        change_.code.lines.size());
+  }
 
   // Takes up the hunt in the folder, or begins one.
   void Begin() {
@@ -113,6 +133,9 @@ class Hunter {
     if (options_.plan.has_value()) {
       record_.program += "-" + std::to_string(FingerprintOf(WritePlan(*options_.plan)));
     }
+    if (options_.changed_since.has_value()) {
+      record_.program += "-changed";  // its seeds have gaps, so no hunt can resume it
+    }
     record_.program += ParameterFlags(HuntedPlan(options_.first_seed, options_).parameters);
     if (!std::filesystem::exists(RecordFile())) {
       return;
@@ -131,7 +154,7 @@ class Hunter {
                                (options_.external != nullptr      ? ", or of another command line"
                                 : options_.application != nullptr ? ", or has other parameters"
                                                                   : "") +
-                               ", or has another --plan");
+                               ", or has another --plan or --changed-since");
     }
     if (earlier->first_seed != record_.first_seed ||
         earlier->double_check != record_.double_check || earlier->beyond != record_.beyond) {
@@ -161,10 +184,11 @@ class Hunter {
       if (!pool.Busy() || Interrupted() || has_enough) {
         break;
       }
-      for (const WorkerPool::Outcome& outcome : pool.Wait(Milliseconds(200))) {
+      for (WorkerPool::Outcome& outcome : pool.Wait(Milliseconds(200))) {
         // Ctrl-C also reaches an external program, which then fails.
         if (options_.external == nullptr || !Interrupted()) {
-          Count(outcome.id, ResultOf(outcome));
+          const std::vector<bool> reached = TakeReachedLines(outcome.answer);
+          Count(outcome.id, ResultOf(outcome), reached);
         }
       }
       record_.took = earlier_ + watch_.Elapsed();
@@ -184,7 +208,7 @@ class Hunter {
     }
   }
 
-  // In a worker.
+  // In a worker. Returns the run's report, and then a digit for each changed line: 1 if it was reached.
   std::string RunSeed(std::string_view order) const {
     const std::uint64_t seed = std::stoull(std::string(order));
     if (options_.external != nullptr) {
@@ -193,7 +217,21 @@ class Hunter {
     const RunFunction run = options_.application == nullptr || options_.double_check
                                 ? options_.run
                                 : RunOfApplicationSeed(seed - options_.first_seed);
-    return WriteReport(RunGuarded(run, HuntedPlan(seed, options_), {}));
+    SetBreakpoints(change_.code.lines);
+    std::string answer = WriteReport(RunGuarded(run, HuntedPlan(seed, options_), {}));
+    for (const ChangedLine& line : change_.code.lines) {
+      answer += WasReached(line) ? '1' : '0';
+    }
+    return answer;
+  }
+
+  // Removes those digits. The answer of a worker that has died is empty.
+  std::vector<bool> TakeReachedLines(std::string& answer) const {
+    std::vector<bool> reached(change_.code.lines.size());
+    for (std::size_t line = reached.size(); line-- > 0 && !answer.empty(); answer.pop_back()) {
+      reached[line] = answer.back() == '1';
+    }
+    return reached;
   }
 
   bool MaySendMore() const {
@@ -204,7 +242,7 @@ class Hunter {
       return false;
     }
     return !to_repeat_.empty() || !options_.seeds.has_value() ||
-           record_.next_seed - record_.first_seed < *options_.seeds;
+           record_.seeds + record_.under_way.size() < *options_.seeds;
   }
 
   std::uint64_t NextSeed() {
@@ -213,12 +251,18 @@ class Hunter {
       to_repeat_.pop_back();
       return seed;
     }
-    record_.under_way.insert(record_.next_seed);
-    return record_.next_seed++;
+    const std::uint64_t seed = picker_.has_value() ? picker_->Pick() : record_.next_seed++;
+    record_.under_way.insert(seed);
+    return seed;
   }
 
-  void Count(std::uint64_t seed, const RunResult& result) {
+  void Count(std::uint64_t seed, const RunResult& result, const std::vector<bool>& reached) {
     record_.Count(seed, result);
+    if (picker_.has_value()) {
+      picker_->Learn(seed, result.work, reached);
+      change_.reach_counts = picker_->reach_counts();
+      change_.reaching_seeds += std::count(reached.begin(), reached.end(), true) > 0 ? 1 : 0;
+    }
     if (options_.external != nullptr && result.faults == FaultCounts()) {
       record_.without_faults.insert(seed);
     }
@@ -351,6 +395,8 @@ class Hunter {
   const std::string& program_;
   std::FILE* const people_;
   HuntRecord record_;
+  ChangeCoverage change_;
+  std::optional<SeedPicker> picker_;      // if there are changed lines
   std::vector<std::uint64_t> to_repeat_;  // under way when an earlier session ended
   Stopwatch watch_;                       // since this process began
   Duration earlier_;                      // what earlier ones took

@@ -79,6 +79,9 @@ struct HuntOptions {
   // If set, every run has this plan, and the hunt's seeds are its run seeds.
   std::optional<Plan> plan = {};
   std::string plan_file = {};  // the path from which `plan` was read
+
+  // If set, the hunt prefers seeds that reach the code changed since this commit. Excludes `resume`.
+  std::optional<std::string> changed_since = {};
 };
 
 Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options);

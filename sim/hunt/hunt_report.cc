@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "sim/base/heap.h"
@@ -106,6 +107,40 @@ void PrintCoverage(const HuntRecord& record, bool in_detail, std::string& text) 
   }
   for (const Probe probe : record.NeverReached()) {
     absl::StrAppendFormat(&text, "never reached: %s\n", Name(probe));
+  }
+}
+
+// Returns each sequence of unreached lines in a function as "core/raft/log.cc:12-15 in Log::Append".
+std::vector<std::string> UnreachedCode(const ChangeCoverage& change) {
+  std::vector<std::string> places;
+  const std::vector<ChangedLine>& lines = change.code.lines;
+  for (std::size_t begin = 0, end = 0; begin < lines.size(); begin = std::max(end, begin + 1)) {
+    const ChangedLine& first = lines[begin];
+    for (end = begin; end < lines.size() && change.reach_counts[end] == 0 &&
+                      lines[end].file == first.file && lines[end].function == first.function;) {
+      ++end;
+    }
+    if (end > begin) {
+      places.push_back(absl::StrCat(first.file, ":", first.number,
+                                    end > begin + 1 ? absl::StrCat("-", lines[end - 1].number) : "",
+                                    first.function.empty() ? "" : " in ", first.function));
+    }
+  }
+  return places;
+}
+
+std::int64_t ReachedLines(const ChangeCoverage& change) {
+  return std::ranges::count_if(change.reach_counts, std::identity());
+}
+
+void PrintChange(const ChangeCoverage& change, std::string& text) {
+  absl::StrAppendFormat(&text, "changed lines reached: %d of %d, by %s\n", ReachedLines(change),
+                        change.code.lines.size(), Counted(change.reaching_seeds, "seed"));
+  for (const std::string& place : UnreachedCode(change)) {
+    text += "  not reached: " + place + "\n";
+  }
+  for (const std::string& file : change.code.files_without_code) {
+    text += "  no code or debug information for the change: " + file + "\n";
   }
 }
 
@@ -292,6 +327,9 @@ std::string HuntSummary::Text() const {
       PrintCoverage(record, in_detail, text);
     }
   }
+  if (options.changed_since.has_value()) {
+    PrintChange(change, text);
+  }
   if (record.excused > 0) {
     absl::StrAppendFormat(&text, "ended by what a lying disk had lost, which is excused: %d\n",
                           record.excused);
@@ -303,7 +341,8 @@ std::string HuntSummary::Text() const {
     text += "interrupted\n";
   }
   // MissedOneIn() needs a large n, and seeds that are random.
-  if (record.failures.empty() && record.seeds >= 30 && options.external == nullptr) {
+  if (record.failures.empty() && record.seeds >= 30 && options.external == nullptr &&
+      change.code.lines.empty()) {
     absl::StrAppendFormat(
         &text, "a bug that fails one seed in %d would be missed with a probability of 5 %%\n",
         MissedOneIn(record.seeds));
@@ -387,6 +426,13 @@ std::string HuntSummary::JsonLine() const {
                                {"not_triggered", call.not_triggered},
                                {"untried", call.untried}});
     }
+  }
+  if (options.changed_since.has_value()) {
+    json["change"] = {{"lines", change.code.lines.size()},
+                      {"reached_lines", ReachedLines(change)},
+                      {"reaching_seeds", change.reaching_seeds},
+                      {"not_reached", UnreachedCode(change)},
+                      {"files_without_code", change.code.files_without_code}};
   }
   if (!record.failures.empty()) {  // reports the first failure
     json["property"] = record.failures.front().failure.property;

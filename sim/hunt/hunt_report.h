@@ -3,10 +3,12 @@
 #ifndef LOCKSTEP_SIM_HUNT_HUNT_REPORT_H_
 #define LOCKSTEP_SIM_HUNT_HUNT_REPORT_H_
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "sim/hunt/changed_code.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/hunt/shrink.h"
@@ -28,12 +30,20 @@ std::string NameOf(const HuntFailure& failure, const HuntOptions& options);
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
                      const std::string& program);
 
+// What a hunt with HuntOptions::changed_since has reached.
+struct ChangeCoverage {
+  ChangedCode code;
+  std::vector<std::uint64_t> reach_counts;  // the number of seeds for each of the lines
+  std::uint64_t reaching_seeds = 0;         // those that reached any
+};
+
 struct HuntSummary {
   const HuntRecord& record;
   std::vector<Finding> findings;
   const HuntOptions& options;
   const std::string& program;
   bool interrupted = false;
+  ChangeCoverage change = {};
 
   struct Ending {
     const char* word;

@@ -47,6 +47,7 @@ sim_tests = {
   # These fork, so nothing else is in their process.
   'search' : ['hunt/hunt_test.cc', 'hunt/shrink_test.cc', 'hunt/spare_capacity_test.cc',
     'hunt/worker_pool_test.cc'],
+  'seed_picker' : ['hunt/seed_picker_test.cc'],
   'application' : ['workload/application_test.cc'],
   'chaos_property' : ['hunt/chaos_property_test.cc'],
   'explore' : ['explore_test.cc'],
@@ -71,6 +72,12 @@ test('sim artifacts', debian_python, args : [pytest_args, files('artifacts_test.
 
 test('sim run seeds', debian_python, args : [pytest_args, files('hunt/run_seeds_test.py')],
   depends : lockstep_sim, protocol : 'tap', timeout : 960)
+
+if get_option('debug') and host_machine.cpu_family() == 'x86_64'
+  changed_application = executable('changed_application', 'hunt/changed_application.cc', dependencies : sim_cli_dep)
+  test('sim changed since', debian_python, args : [pytest_args, files('hunt/changed_since_test.py')],
+    depends : [lockstep_sim, changed_application], protocol : 'tap', timeout : 960)
+endif
 
 story_pages = executable('story_pages', files('report/story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [prelinked_sim_dep, unoptimized_dep])
