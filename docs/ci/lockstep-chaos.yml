@@ -17,23 +17,40 @@ jobs:
   push:
     if: github.event_name == 'push'
     runs-on: ubuntu-latest
-    container: debian:12
+    container: buildpack-deps:bookworm-scm # Debian 12 with git, without which the checkout has no history.
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - name: Build
         run: |
           scripts/setup
           scripts/build --core-only --no-tests --dir build sim/lockstep-sim
       # The same seeds every time, so that a red push is the change's doing.
       - name: Hunt
-        run: build/sim/lockstep-sim hunt --start-seed 100000 --seeds 2000 --out chaos
+        run: build/sim/lockstep-sim hunt --start-seed 100000 --seeds 1000 --out chaos
+      # For a push to main, its own commits. For another branch, all that main lacks.
+      - name: Hunt for the changed code
+        env: # The checkout belongs to another user than the container's.
+          GIT_CONFIG_COUNT: 1
+          GIT_CONFIG_KEY_0: safe.directory
+          GIT_CONFIG_VALUE_0: '*'
+        run: >
+          build/sim/lockstep-sim hunt --start-seed 101000 --seeds 1000 --out chaos-changed
+          --changed-since ${{ github.ref_name == 'main' && github.event.before || 'origin/main' }}
       - name: Keep what was found
         if: always()
         uses: actions/upload-artifact@v4
         with:
           name: chaos
           path: chaos
+      - name: Keep what was found in the changed code
+        if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: chaos-changed
+          path: chaos-changed
 
   nightly:
     if: github.event_name != 'push'
