@@ -334,12 +334,10 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   hunt_app
       ->add_flag("--resume", hunt.resume, "Resume the hunt in the --out directory, if there is one")
       ->needs(hunt_out);
-  // A function, because CLI11 would take an empty value for none.
   hunt_app
-      ->add_option_function<std::string>(
-          "--changed-since", [&](const std::string& commit) { hunt.changed_since = commit; },
-          "Git commit; prefer seeds that reach the code changed since then, and list "
-          "changed code that no seed reaches")
+      ->add_option("--changed-since", hunt.changed_since,
+                   "Git commit; prefer seeds that reach the code changed since then, and list "
+                   "changed code that no seed reaches")
       ->type_name("COMMIT")
       ->excludes("--plan", "--resume");
   hunt_app->add_flag("--json", hunt.json,

@@ -86,23 +86,20 @@ class SourceOutline {
 std::set<std::size_t> LinesOf(const Hunk& hunk, const SourceOutline& source,
                               const LineTable& table) {
   std::set<std::size_t> lines;
-  const std::size_t end = std::min(hunk.first + hunk.count, source.last() + 1);
-  for (std::size_t line = hunk.first; line < end; ++line) {
+  const auto add_statement = [&](std::size_t line) {
     const Hunk statement = source.StatementOf(line);
     for (std::size_t each = statement.first; each < statement.first + statement.count; ++each) {
       if (table.contains(each)) {
         lines.insert(each);
       }
     }
+  };
+  for (std::size_t line = hunk.first; line < hunk.first + hunk.count && line <= source.last();
+       ++line) {
+    add_statement(line);
   }
-  const std::size_t function = source.FunctionOf(std::min(hunk.first, source.last()));
-  if (lines.empty() && function != 0) {
-    const auto after = table.upper_bound(hunk.first);
-    for (const auto& row : {after == table.begin() ? table.end() : std::prev(after), after}) {
-      if (row != table.end() && source.FunctionOf(row->first) == function) {
-        lines.insert(row->first);
-      }
-    }
+  if (lines.empty()) {
+    add_statement(source.FunctionOf(std::min(hunk.first, source.last())));
   }
   return lines;
 }

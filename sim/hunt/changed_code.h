@@ -18,8 +18,8 @@ struct ChangedLine {
 };
 
 struct ChangedCode {
-  // Each changed statement, with the block that it controls. The nearest lines of the same function stand for a
-  // statement that was deleted, or has no instructions. Sorted by file and number.
+  // Each changed statement, with the block that it controls. The whole function stands for a statement that was
+  // deleted or optimized away. Sorted by file and number.
   std::vector<ChangedLine> lines;
   std::vector<std::string> files_without_code;  // changed, but not among `lines`
 };

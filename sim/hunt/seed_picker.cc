@@ -120,7 +120,7 @@ std::uint64_t SeedPicker::Pick() {
     return std::max(0.1, Dot(gain_weights, features)) /
            std::sqrt(std::exp(Dot(cost_weights_, features)));
   };
-  const bool is_unguided = unguided_work_ * kUnguidedDivisor <= work_;
+  const bool is_unguided = reached_lines == 0 || unguided_work_ * kUnguidedDivisor <= work_;
   auto picked = candidates_.extract(is_unguided ? candidates_.begin()
                                                 : std::ranges::max_element(candidates_, {}, score));
   picked.mapped().is_unguided = is_unguided;

@@ -22,7 +22,8 @@ class SeedPicker {
   SeedPicker(std::uint64_t first_seed, std::function<Plan(std::uint64_t)> plan_of,
              std::size_t lines);
 
-  // Returns a seed from `first_seed` on, each at most once. Rarely reached lines have priority.
+  // Returns a seed from `first_seed` on, each at most once: in order until a line is reached, and then with
+  // priority for rarely reached lines.
   std::uint64_t Pick();
   // Records the run of a picked seed. `reached` has an element for each line.
   void Learn(std::uint64_t seed, Duration work, const std::vector<bool>& reached);

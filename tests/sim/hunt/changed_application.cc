@@ -15,7 +15,6 @@ namespace {
 
 [[gnu::noinline]] void Unreached(Actor& actor) {
   actor.Sleep(Milliseconds(2));  // unreached
-  actor.Note("unreached");       // also unreached
 }
 
 class ChangedWorkload final : public Workload {

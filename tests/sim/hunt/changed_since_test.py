@@ -79,10 +79,10 @@ def test_changed_condition_includes_its_block(repository: Repository) -> None:
     assert change['not_reached'] == [f'{SOURCE}:{number_of("block")} in Perform']
 
 
-def test_neighbors_stand_for_a_deleted_line(repository: Repository) -> None:
-    repository.commit(with_line('unreached', '{}deleted();\n'))
-    assert repository.change()['not_reached'] == [
-        f'{SOURCE}:{number_of("unreached")}-{number_of("also unreached")} in Unreached']
+def test_function_stands_for_a_deleted_line(repository: Repository) -> None:
+    repository.commit(with_line('block', '{}deleted();\n'))
+    change = repository.change()
+    assert change['reaching_seeds'] == 2 and f'{SOURCE}:{number_of("block")} in Perform' in change['not_reached']
 
 
 def test_untracked_file_is_changed_as_a_whole(repository: Repository) -> None:

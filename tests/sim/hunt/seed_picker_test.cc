@@ -45,6 +45,15 @@ int CountPlansInOrder(const PlanPredicate& counted) {
 
 bool IsNoPlan(const Plan&) { return false; }
 
+TEST(SeedPickerTest, PicksInOrderWhileNoLineIsReached) {
+  SeedPicker picker(
+      kFirstPickedSeed, [](std::uint64_t seed) { return DrawPlan(seed); }, 1);
+  for (std::uint64_t seed = kFirstPickedSeed; seed < kFirstPickedSeed + 100; ++seed) {
+    ASSERT_EQ(picker.Pick(), seed);
+    picker.Learn(seed, Milliseconds(seed % 2 == 0 ? 100 : 1000), {false});
+  }
+}
+
 TEST(SeedPickerTest, PrefersPlansThatReachARareLine) {
   const auto upgrades = [](const Plan& plan) { return plan.settings.upgrade != 0; };
   EXPECT_GT(CountPickedPlans(upgrades, upgrades, IsNoPlan), 2 * CountPlansInOrder(upgrades));
