@@ -10,7 +10,8 @@ foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workloa
     'world', 'explore']
   subdir(layer)
 endforeach
-sim_deps = [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
+sim_deps = [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json'),
+  dependency('absl_symbolize')]
 # In no group: tests/repo/layers_test.py lets only these object files read the real clock, and hash addresses.
 sim_clock_lib = static_library('sim_clock', 'base/heap.cc', 'world/processor_time.cc', page_template, kwargs : own,
   dependencies : sim_deps)

@@ -83,8 +83,8 @@ class Scheduler {
     std::uint64_t popped = 0;
   };
 
-  const std::shared_ptr<Queue> queue_ = std::make_shared<Queue>();
-  const std::uint16_t cluster_ = 0;
+  std::shared_ptr<Queue> queue_ = std::make_shared<Queue>();
+  std::uint16_t cluster_ = 0;
 };
 
 }  // namespace lockstep::sim

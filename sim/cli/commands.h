@@ -74,11 +74,12 @@ struct RunCommand {
   bool trace = false;
   bool show_plan = false;
   bool lists_probes = false;
-  bool double_check = false;                // runs the plan twice, and compares the runs
-  std::optional<std::string> history_file;  // output path of the client history
-  std::optional<std::string> trace_json;    // file for the trace as JSON lines; "-" is stdout
-  std::optional<std::string> html;          // output path of the HTML report
-  std::optional<std::uint64_t> stop_at;     // the trace event at which to stop for a debugger
+  bool double_check = false;                   // runs the plan twice, and compares the runs
+  std::optional<std::string> history_file;     // output path of the client history
+  std::optional<std::string> trace_json;       // file for the trace as JSON lines; "-" is stdout
+  std::optional<std::string> html;             // output path of the HTML report
+  std::optional<std::uint64_t> trace_request;  // the only request whose trace is printed
+  std::optional<std::uint64_t> stop_at;        // the trace event at which to stop for a debugger
 };
 // Runs one plan, and prints its summary and verdict.
 int Run(const RunCommand& command, const std::string& program);

@@ -277,6 +277,12 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   constexpr char kRunSeedHelp[] = "Run seed, in place of the plan's seed line";
   run_app->add_option("--run-seed", run.plan.run_seed, kRunSeedHelp)->needs(plan);
   run_app->add_flag("--trace", run.trace, "Print every event, one per line");
+  run_app
+      ->add_option("--trace-request", run.trace_request,
+                   "Number of a request in the trace: print only its events, and what its member "
+                   "does meanwhile")
+      ->check(Positive())
+      ->excludes("--trace");
   run_app->add_option("--trace-json", run.trace_json,
                       "Path to write the trace to, as JSON lines; - is standard output");
   run_app->add_option("--html", run.html, "Path to write an HTML report of the run to");
@@ -287,7 +293,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   run_app
       ->add_option("--stop-at", run.stop_at,
                    "Number of the trace event, from 1, at which to stop for a debugger")
-      ->check(Positive());
+      ->check(Positive())
+      ->excludes("--trace-request");
   auto* history = run_app->add_option(
       "--history", run.history_file,
       "Path to write the history of client operations to (docs/simulator/histories.md)");

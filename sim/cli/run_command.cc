@@ -27,6 +27,7 @@
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
+#include "sim/report/lines.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/event.h"
 #include "sim/trace/trace.h"
@@ -260,20 +261,28 @@ int Run(const RunCommand& command, const std::string& program) {
   }
   history::History history;
   StopAt stop(command.stop_at.value_or(0));
+  story::TextLines lines(stdout);
+  story::RequestFilter filter(command.trace_request.value_or(0), &lines);
+  story::Listener* listener = command.stop_at.has_value() ? &stop : nullptr;
+  listener = command.trace_request.has_value() ? &filter : listener;
   // An application's code may not be deterministic.
   const bool runs_twice = command.double_check || (has_application && !command.stop_at.has_value());
-  const RunResult result = (runs_twice ? RunPlanTwice : RunPlan)(
-      plan, {.trace = command.trace ? stdout : nullptr,
-             .trace_json = trace_json.get(),
-             .page = page.get(),
-             .history = &history,
-             .listener = command.stop_at.has_value() ? &stop : nullptr,
-             .provenance = provenance});
+  const RunResult result =
+      (runs_twice ? RunPlanTwice : RunPlan)(plan, {.trace = command.trace ? stdout : nullptr,
+                                                   .trace_json = trace_json.get(),
+                                                   .page = page.get(),
+                                                   .history = &history,
+                                                   .listener = listener,
+                                                   .provenance = provenance});
   if (!trace_json.Close() || !page.Close()) {
     return kExitUsage;
   }
   if (command.stop_at.has_value() && stop.events() < *command.stop_at) {
     throw UsageError("--stop-at: the last event of this run is " + std::to_string(stop.events()));
+  }
+  if (command.trace_request.has_value() && !filter.has_seen_request()) {
+    throw UsageError(absl::StrCat("--trace-request: the trace of this run has no request ",
+                                  *command.trace_request));
   }
   const bool has_own_clients = !has_application && !plan.settings.serves_program;
   if (has_own_clients) {

@@ -1,6 +1,8 @@
 #include "sim/workload/client.h"
 
 #include <algorithm>
+#include <set>
+#include <string_view>
 #include <variant>
 
 #include "absl/strings/ascii.h"
@@ -601,6 +603,22 @@ history::History Clients::ResolvedHistory(Writes writes) const {
       if (writes == Writes::kAtCommit) {
         record.called_at = std::max(record.called_at, record.returned_at);
       }
+    }
+  }
+  // The log does not show which call of etcd's API an entry is from. But values are unique.
+  std::set<std::string_view> written;
+  for (const ModelStore::Change& change : committed.reference().store().changes()) {
+    written.insert(change.key_value.has_value() ? change.key_value->value.view() : "");
+  }
+  for (history::Operation& record : resolved.operations) {
+    history::Value put = record.value;
+    for (const history::Step& step : record.steps) {
+      put = step.value.has_value() ? step.value : put;
+    }
+    if (record.outcome == history::Outcome::kUnknown && put.has_value() &&
+        !written.contains(*put)) {
+      record.outcome = history::Outcome::kFail;
+      record.returned_at = now().ns;
     }
   }
   std::stable_sort(resolved.operations.begin(), resolved.operations.end(),

@@ -18,20 +18,22 @@ namespace {
 
 constexpr Property kAdminProperty = "client-library";
 
-class Administrator {
+class LibraryAdministrator {
  public:
-  explicit Administrator(User& user) : user_(user), library_(user), starts_(library_.Begin()) {}
+  explicit LibraryAdministrator(User& user)
+      : user_(user), library_(user), starts_(library_.Begin()) {}
 
   void Run() {
-    constexpr void (Administrator::*kCalls[])() = {&Administrator::QueryStatus,
-                                                   &Administrator::Save,
-                                                   &Administrator::Compact,
-                                                   &Administrator::DeleteRange,
-                                                   &Administrator::QueryLeases,
-                                                   &Administrator::CloseSession,
-                                                   &Administrator::ChangeMissingMember,
-                                                   &Administrator::ChangeMissingMember,
-                                                   &Administrator::Misuse};
+    constexpr void (LibraryAdministrator::*kCalls[])() = {
+        &LibraryAdministrator::QueryStatus,
+        &LibraryAdministrator::Save,
+        &LibraryAdministrator::Compact,
+        &LibraryAdministrator::DeleteRange,
+        &LibraryAdministrator::QueryLeases,
+        &LibraryAdministrator::CloseSession,
+        &LibraryAdministrator::ChangeMissingMember,
+        &LibraryAdministrator::ChangeMissingMember,
+        &LibraryAdministrator::Misuse};
     (this->*kCalls[user_.random.Below(std::size(kCalls))])();
     library_.Shutdown();
   }
@@ -225,6 +227,6 @@ class Administrator {
 
 }  // namespace
 
-void AdministerWithLibrary(User& user) { Administrator(user).Run(); }
+void AdministerWithLibrary(User& user) { LibraryAdministrator(user).Run(); }
 
 }  // namespace lockstep::sim

@@ -155,6 +155,23 @@ std::optional<std::string> Administrator::Get(const SimNode& node) {
   return response->kvs().empty() ? "" : response->kvs(0).value();
 }
 
+void Administrator::EnableAuth(const SimNode& node) {
+  const auto call = [&](const char* method, const google::protobuf::MessageLite& request) {
+    // All responses of this service begin with the header.
+    CallOrFail<etcdserverpb::AuthEnableResponse>(
+        node.addresses().client, absl::StrCat("/etcdserverpb.Auth/", method), request);
+  };
+  etcdserverpb::AuthUserAddRequest user;
+  user.set_name(kv::kRoot);
+  user.set_password(kRootPassword);
+  call("UserAdd", user);
+  etcdserverpb::AuthUserGrantRoleRequest grant;
+  grant.set_user(kv::kRoot);
+  grant.set_role(kv::kRoot);
+  call("UserGrantRole", grant);
+  call("AuthEnable", etcdserverpb::AuthEnableRequest());
+}
+
 std::vector<server::ReplyResult> Administrator::ExecuteAll(const SimNode& node,
                                                            std::vector<RequestBody> requests) {
   // The callbacks may outlive this call.

@@ -34,6 +34,7 @@ const Result* CommandResultAs(const server::ReplyResult& reply) {
 class Administrator : protected NodeListener {
  public:
   static constexpr char kDataDirectory[] = "/data";
+  static constexpr char kRootPassword[] = "usual";
   static constexpr std::size_t kMachinesPerSite = 5;
 
   // REQUIRES: the cluster outlives all tasks. If it is deployed, no node has started.
@@ -106,6 +107,8 @@ class Administrator : protected NodeListener {
   // These use one key. Get() is linearizable, and returns an empty value if the key is missing.
   bool Put(const SimNode& node, const std::string& value);
   std::optional<std::string> Get(const SimNode& node);
+  // Creates root, with kRootPassword, and enables authentication.
+  void EnableAuth(const SimNode& node);
 
   // Bypasses the services, with a member's permissions. Submits all requests concurrently, and returns their results in
   // order. REQUIRES: node.running().

@@ -16,25 +16,6 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kRootPassword[] = "usual";
-
-void EnableAuth(Administrator& admin, const SimNode& node) {
-  const auto call = [&](const char* method, const google::protobuf::MessageLite& request) {
-    // All responses of this service begin with the header.
-    admin.CallOrFail<etcdserverpb::AuthEnableResponse>(
-        node.addresses().client, absl::StrCat("/etcdserverpb.Auth/", method), request);
-  };
-  etcdserverpb::AuthUserAddRequest user;
-  user.set_name(kv::kRoot);
-  user.set_password(kRootPassword);
-  call("UserAdd", user);
-  etcdserverpb::AuthUserGrantRoleRequest grant;
-  grant.set_user(kv::kRoot);
-  grant.set_role(kv::kRoot);
-  call("UserGrantRole", grant);
-  call("AuthEnable", etcdserverpb::AuthEnableRequest());
-}
-
 void RequireDenial(Administrator& admin, const server::Address& address, const char* method,
                    const google::protobuf::MessageLite& request) {
   const net::CallParameters anonymous{.headers = {{kCommonNameHeader, kNoCertificate}}};
@@ -49,7 +30,7 @@ void RequireDenial(Administrator& admin, const server::Address& address, const c
 void RequireWaiterOutlivesToken(Administrator& admin, const server::Address& address) {
   etcdserverpb::AuthenticateRequest login;
   login.set_name(kv::kRoot);
-  login.set_password(kRootPassword);
+  login.set_password(Administrator::kRootPassword);
   const auto token = admin.CallOrFail<etcdserverpb::AuthenticateResponse>(
       address, methods::kAuthenticate.path, login);
   for (const std::int64_t seconds : {4, 60}) {
@@ -95,7 +76,7 @@ void CheckAnonymousReplay(Administrator& admin, Random random) {
       Administrator::Fail("drill-setup", "a put failed for 30 s, but nothing is faulty");
     }
   }
-  EnableAuth(admin, admin.Node(0));
+  admin.EnableAuth(admin.Node(0));
   admin.RunFor(Seconds(1));
   RequireWaiterOutlivesToken(admin, admin.Node(members - 1).addresses().client);
   for (std::size_t i = 0; i < members; ++i) {

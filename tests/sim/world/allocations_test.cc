@@ -262,7 +262,7 @@ class CrowdedMember : private DeployedCluster {
                                  .client_address = Padded(absl::StrCat("host", i), 200) + ":7201",
                                  .promote = false}}});
     }
-    EnableAuth(node_);
+    InTask([this] { EnableAuth(node_); });
   }
 
   std::vector<std::uint64_t> Shape() const {
