@@ -130,10 +130,10 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddElectionCheckers();
   AddLeadershipCheckers();
   AddReplicationCheckers();
+  AddClusterModeCheckers();
   AddReadCheckers();
   AddCommandCheckers();
   AddRefusalCheckers();
-  AddClusterModeCheckers();
   AddRetentionCheckers();
   AddWatchCheckers();
   AddWatchCostCheckers();

@@ -2,6 +2,7 @@
 
 #include "sim/drills/drills.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,8 +14,12 @@
 namespace lockstep::sim {
 namespace {
 
+// Two commands never get the same random numbers, since the revisions that they skip to may depend on those.
 Random RandomOf(const ActiveFault& active) {
-  return Random(active.targets.plan.seed).Child(active.Count());
+  const Random random = Random(active.targets.plan.seed).Child(active.Count());
+  const auto earlier = static_cast<std::uint64_t>(
+      std::ranges::count(active.nemesis.BegunKinds(), active.fault.kind) - 1);
+  return earlier == 0 ? random : random.Child(earlier << 8);
 }
 
 storage::Identity IdentityOf(const ActiveFault& active) {
@@ -86,16 +91,16 @@ void BeginProcedure(ActiveFault& active) { active.targets.procedures.BeginStep(a
 
 FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool has_node,
                   const char* amount, void (*begin)(ActiveFault&)) {
-  return {
-      .kind = kind,
-      .name = name,
-      .help = help,
-      .node = has_node,
-      .to = kind == FaultKind::kRecover || kind == FaultKind::kRestore,
-      .amount = {amount, 1, kMany, DrawBetween<1, 1'000'000>},
-      .only_in_scenarios = kind == FaultKind::kVolumeAccidents || kind == FaultKind::kSwitchover,
-      .is_drill = true,
-      .begin = begin};
+  const bool is_generated = kind != FaultKind::kVolumeAccidents && kind != FaultKind::kSwitchover;
+  return {.kind = kind,
+          .name = name,
+          .help = help,
+          .node = has_node,
+          .to = kind == FaultKind::kRecover || kind == FaultKind::kRestore,
+          .amount = {amount, 1, kMany, is_generated ? DrawBetween<1, 1'000'000> : nullptr},
+          .only_in_scenarios = !is_generated,
+          .is_drill = true,
+          .begin = begin};
 }
 
 }  // namespace

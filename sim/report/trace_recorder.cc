@@ -1,5 +1,6 @@
 #include "sim/report/trace_recorder.h"
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -107,7 +108,7 @@ void TraceRecorder::RecordExecutions() {
     return;
   }
   const Reference& reference = judge_->reference();
-  while (executed_ < reference.last_index()) {
+  for (executed_ = std::max(executed_, reference.base()); executed_ < reference.last_index();) {
     executed_ = executed_.Next();
     for (Event& event : ExecutionOf(executed_, judge_->canonical(), reference)) {
       event.at = scheduler_.now();

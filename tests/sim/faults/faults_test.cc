@@ -12,6 +12,7 @@
 #include "sim/plan/format/text.h"
 #include "sim/plan/plan.h"
 #include "sim/world/run.h"
+#include "sim/world/world.h"
 #include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
@@ -131,6 +132,9 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kReshape, Probe::kMembershipChanged},
   };
   for (const FaultRow& row : FaultRows()) {
+    if (row.step != FaultRow::Step::kNone) {
+      continue;  // it needs a further cluster: see world/procedures_test.cc
+    }
     // A flipped bit may be unused, and an operation of the disk may be of another kind: then the next is tried.
     bool is_marked = false;
     for (std::int64_t attempt = 0; attempt < 10 && !is_marked; ++attempt) {
@@ -147,6 +151,35 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
     }
     EXPECT_TRUE(is_marked) << row.name;
   }
+}
+
+TEST(FaultsTest, AReadOfARunningNodeMayFail) {
+  Plan plan = QuietPlan();
+  plan.settings.cache_bytes = 0;
+  plan.settings.checkpoint_entries = 1;
+  plan.settings.maintenance_interval_us = 100'000;
+  InsertFault(plan, {.at = SimTime{} + Seconds(2),
+                     .kind = FaultKind::kFailRead,
+                     .node = kCurrentLeader,
+                     .lasts = Milliseconds(400)});
+  const RunResult result = RunPlan(plan);
+  EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
+  EXPECT_EQ(result.probes.Of(Probe::kNodeStoppedByIoError), 1U);
+}
+
+TEST(FaultsTest, TheHistoryMayUseEtcdsApiAlone) {
+  Plan plan = QuietPlan();
+  plan.settings.history_etcd_permille = 1000;
+  Trace trace;
+  World world(plan, trace);
+  std::set<std::string> methods;
+  world.cluster().calls().Observe(
+      [&methods](std::string_view path, std::string_view) { methods.emplace(path); });
+  world.Start();
+  world.Run();
+  EXPECT_GT(world.cluster().clients().history().operations.size(), 250U);
+  EXPECT_TRUE(methods.contains("/etcdserverpb.KV/Put"));
+  EXPECT_FALSE(methods.contains("/lockstep.v1.Kv/Txn"));
 }
 
 // A power cut, or an error, at every single operation that one node's disk is asked for, in turn.

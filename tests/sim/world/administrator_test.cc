@@ -131,6 +131,7 @@ TEST(AdministratorTest, FindsALackOfSpaceWithoutALimit) {
 TEST(AdministratorTest, FindsRepeatedRequestsThatNoCallHasCaused) {
   DeployedCluster cluster(DeployedSettings(1, 1));
   SimNode& node = StartAlone(cluster);
+  cluster.InTask([&] { cluster.Put(node, "v"); });
   EXPECT_EQ(PropertyBrokenBy([&] {
               for (std::uint64_t id = 1000; id < 1200; ++id) {
                 node.machine().listeners.Notify(&NodeListener::RequestArrives,

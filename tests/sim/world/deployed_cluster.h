@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <variant>
 #include <vector>
 
 #include "sim/world/procedures/administrator.h"
@@ -43,7 +44,10 @@ class DeployedCluster : private DeployedWorld, public Administrator {
 
   void AwaitService(const SimNode& node) {
     InTask([&] {
-      if (!Await(Seconds(10), [&] { return Get(node).has_value(); })) {
+      if (!Await(Seconds(10), [&] {
+            return node.running() &&
+                   std::holds_alternative<ReadResult>(Execute(node, Read{.keys = {"k"}}));
+          })) {
         Fail("drill-setup", "the node does not serve: ", node.stop_reason());
       }
     });

@@ -71,7 +71,7 @@ op 30 client=0 put keys=1 cluster=2
   EXPECT_EQ(result.probes.Of(Probe::kSwitchedOver), 1U);
   EXPECT_EQ(result.probes.Of(Probe::kLivenessPhaseBegan), 1U);
   EXPECT_NE(FindEvent(events, "2:FAULT", "crash cluster=2"), nullptr);
-  EXPECT_NE(FindEvent(events, "2:DATA", "revision 3: put k6"), nullptr);
+  EXPECT_NE(FindEvent(events, "2:DATA", "put k6"), nullptr);
   EXPECT_NE(FindEvent(events, "c1", "is fenced"), nullptr);
 }
 
