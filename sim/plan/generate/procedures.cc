@@ -56,9 +56,9 @@ void AddLines(std::uint16_t cluster, const Settings& settings, Random random, Dr
     constexpr FaultKind kSudden[] = {FaultKind::kCrash,    FaultKind::kCrashInWrite,
                                      FaultKind::kPause,    FaultKind::kDiskStall,
                                      FaultKind::kSeparate, FaultKind::kCrashAll};
-    Fault& fault =
-        own.Add(kSudden[random.Below(std::size(kSudden))],
-                random.Between(0, own.settings.fault_phase_us), 1, random.Between(1, 4 * kSecond));
+    const FaultKind kind = kSudden[random.Below(std::size(kSudden))];
+    const std::int64_t at_us = random.Between(0, own.settings.fault_phase_us);
+    Fault& fault = own.Add(kind, at_us, 1, random.Between(1, 4 * kSecond));
     const FaultRow& row = RowOf(fault.kind);
     fault.node = row.node ? kCurrentLeader : 1;
     fault.amount = row.amount.draw != nullptr ? row.amount.draw(random, settings) : 0;
@@ -99,7 +99,8 @@ class StandbySteps {
       }
     }
     for (std::int64_t left = Pick(random_, {0, 0, 1, 4}); left > 0; --left) {
-      Fault& fault = Line(kSeparate, random_.Chance(1, 2) ? 1 : 2, random_.Between(1, 4 * kSecond));
+      const std::uint16_t cluster = random_.Chance(1, 2) ? 1 : 2;
+      Fault& fault = Line(kSeparate, cluster, random_.Between(1, 4 * kSecond));
       fault.at = SimTime{} + Microseconds(random_.Between(0, at_us_));
       fault.amount = random_.Between(0, 1);
     }
@@ -122,9 +123,9 @@ class StandbySteps {
     while (random_.Chance(1, 3)) {
       const bool is_other = random_.Chance(1, 2);
       const FaultKind first = is_other ? kCommands[random_.Below(std::size(kCommands))] : kind;
-      Fault& line =
-          Line(first, is_other && !has_etcd_ && random_.Chance(1, 3) ? 3 - cluster : cluster,
-               random_.Between(1, Pick(random_, {60'000, kSecond})));
+      const bool is_elsewhere = is_other && !has_etcd_ && random_.Chance(1, 3);
+      Fault& line = Line(first, is_elsewhere ? 3 - cluster : cluster,
+                         random_.Between(1, Pick(random_, {60'000, kSecond})));
       line.amount =
           first == kStandbySwitchover && random_.Chance(1, 2) ? random_.Between(1, 40'000) : 0;
       at_us_ += random_.Between(0, Pick(random_, {50'000, kSecond}));
@@ -153,6 +154,10 @@ class StandbySteps {
       at_us_ += 2 * kSecond;
     }
     Step(FaultKind::kStandbyReplay, 2);
+    if (random_.Chance(1, 3)) {
+      Step(FaultKind::kStandbyStopReplay, 2);
+      Step(FaultKind::kStandbyReplay, 2);
+    }
   }
 
   void LoseSource() {
@@ -213,8 +218,9 @@ void DrawSuccessors(Random random, Draft& plan) {
   plan.settings.fault_phase_us = random.Between(8 * kSecond, 12 * kSecond);
   AddLines(1, plan.settings, random.Child(1), plan);
   for (std::uint16_t to = 2; to <= 3; ++to) {
-    Fault& step = plan.Add(random.Chance(1, 2) ? FaultKind::kRestore : FaultKind::kRecover,
-                           random.Between(kSecond, 5 * kSecond), 1 + random.Below(plan.nodes()));
+    const FaultKind kind = random.Chance(1, 2) ? FaultKind::kRestore : FaultKind::kRecover;
+    const std::int64_t at_us = random.Between(kSecond, 5 * kSecond);
+    Fault& step = plan.Add(kind, at_us, 1 + random.Below(plan.nodes()));
     step.amount = random.Between(1, kSecond);
     step.to = to;
     AddLines(to, DeployedSettings(3, 3), random.Child(to), plan);

@@ -23,15 +23,23 @@
 namespace lockstep::sim::story {
 namespace {
 
-// A run with its story.
-class StoryTest : public testing::TestWithParam<std::uint64_t> {
+struct ClusterOfSeed {
+  std::uint64_t seed = 0;
+  std::uint16_t cluster = 1;
+};
+
+// A run, with the story of one of its clusters.
+class StoryTest : public testing::TestWithParam<ClusterOfSeed> {
  protected:
-  StoryTest() : plan_(DrawPlan(GetParam())), trace_({&recorder_}), world_(plan_, trace_) {
+  StoryTest() : plan_(DrawPlan(GetParam().seed)), trace_({&recorder_}), world_(plan_, trace_) {
     world_.Start();
     world_.Run();
+    events_ = recorder_.events();
+    std::erase_if(events_, [](const Event& event) { return event.cluster != GetParam().cluster; });
   }
 
-  const std::vector<Event>& events() const { return recorder_.events(); }
+  Cluster& cluster() const { return world_.cluster(GetParam().cluster); }
+  const std::vector<Event>& events() const { return events_; }
   std::size_t Count(Kind kind) const {
     std::size_t count = 0;
     for (const Event& event : events()) {
@@ -44,6 +52,7 @@ class StoryTest : public testing::TestWithParam<std::uint64_t> {
   Recorder recorder_;
   Trace trace_;
   World world_;
+  std::vector<Event> events_;
 };
 
 TEST_P(StoryTest, EveryMessageThatArrivesOrIsLostWasSent) {
@@ -66,7 +75,7 @@ TEST_P(StoryTest, EveryMessageThatArrivesOrIsLostWasSent) {
       EXPECT_GE(--copies[event.number], 0) << event.text;
     }
   }
-  EXPECT_EQ(sent.size(), world_.cluster().network().sent());
+  EXPECT_EQ(sent.size(), cluster().network().sent());
 }
 
 TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
@@ -105,8 +114,8 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
   // A run may end during an election.
   raft::Membership members;
   Index commit;
-  for (std::uint64_t id = 1; id <= world_.cluster().node_count(); ++id) {
-    const SimNode& node = world_.cluster().node(NodeId{id});
+  for (std::uint64_t id = 1; id <= cluster().node_count(); ++id) {
+    const SimNode& node = cluster().node(NodeId{id});
     if (node.running() && node.replica().node().commit_index() > commit) {
       commit = node.replica().node().commit_index();
       members = node.replica().node().membership().membership;
@@ -114,13 +123,13 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
   }
   std::size_t voters = 0;
   std::size_t compared = 0;
-  for (std::uint64_t id = 1; id <= world_.cluster().node_count(); ++id) {
+  for (std::uint64_t id = 1; id <= cluster().node_count(); ++id) {
     voters += members.IsVoter(NodeId{id}) ? 1 : 0;
-    if (!world_.cluster().node(NodeId{id}).running()) {
+    if (!cluster().node(NodeId{id}).running()) {
       continue;  // given up, or in reserve
     }
     compared += members.IsVoter(NodeId{id}) ? 1 : 0;
-    const raft::Node& node = world_.cluster().node(NodeId{id}).replica().node();
+    const raft::Node& node = cluster().node(NodeId{id}).replica().node();
     const Log& told = logs[NodeId{id}];
     EXPECT_EQ(told.base, node.log().base().index);
     ASSERT_EQ(told.entries.size(), node.log().last_index().value - told.base.value)
@@ -137,7 +146,7 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
 }
 
 TEST_P(StoryTest, EachOperationBeginsAndEndsWithItsOutcome) {
-  const history::History& history = world_.cluster().clients().history();
+  const history::History& history = cluster().clients().history();
   EXPECT_EQ(Count(Kind::kInvoke), history.operations.size());
   std::set<std::uint64_t> begun;
   for (const Event& event : events()) {
@@ -153,15 +162,22 @@ TEST_P(StoryTest, EachOperationBeginsAndEndsWithItsOutcome) {
 }
 
 TEST_P(StoryTest, FaultsAndRareStatesAreTold) {
-  const ProbeCounts& probes = world_.cluster().probes();
+  const ProbeCounts& probes = cluster().probes();
   // A node that is given up has crashed before, which is told too.
   EXPECT_EQ(Count(Kind::kCrash), probes.Of(Probe::kNodeCrashed) + probes.Of(Probe::kNodeIdRetired));
   EXPECT_EQ(Count(Kind::kPause), probes.Of(Probe::kNodePaused));
   EXPECT_EQ(Count(Kind::kDuplicate),
             probes.Of(Probe::kMessageDuplicated) + probes.Of(Probe::kMessageDuplicatedLate));
-  // A node whose power goes while it opens its files has not started.
-  EXPECT_GE(Count(Kind::kStart) + probes.Of(Probe::kNodeIdRetired), world_.cluster().node_count());
-  EXPECT_LE(Count(Kind::kStart), world_.cluster().node_count() + probes.Of(Probe::kNodeCrashed));
+  std::set<NodeId> started;
+  for (const Event& event : events()) {
+    if (event.kind == Kind::kStart) {
+      started.insert(event.node);
+    }
+  }
+  for (std::uint64_t id = 1; id <= cluster().node_count(); ++id) {
+    EXPECT_TRUE(!cluster().node(NodeId{id}).running() || started.contains(NodeId{id})) << id;
+  }
+  EXPECT_LE(Count(Kind::kStart), cluster().node_count() + probes.Of(Probe::kNodeCrashed));
   EXPECT_EQ(Count(Kind::kHeal), 1u);
   std::size_t leaders = 0;
   for (const Event& event : events()) {
@@ -199,8 +215,10 @@ TEST_P(StoryTest, ThePagesDataHoldsAllOfThemAndEveryText) {
   }
 }
 
-// Crashes, loss and duplicates; truncation and pauses; snapshots and crashes within storage.
-INSTANTIATE_TEST_SUITE_P(Seeds, StoryTest, testing::Values(14, 15, 16));
+// Seed 14 has several clusters, of which the second is recovered from a member of the first.
+INSTANTIATE_TEST_SUITE_P(Seeds, StoryTest,
+                         testing::Values(ClusterOfSeed{14}, ClusterOfSeed{14, 2}, ClusterOfSeed{15},
+                                         ClusterOfSeed{16}));
 
 // ---- The page
 
