@@ -14,6 +14,14 @@ namespace {
 // This exceeds the number of commands whose duplicates can still be in flight.
 constexpr std::size_t kSeenMax = 65'536;
 
+bool IsLeaseCall(const raft::Forward& forward) {
+  if (forward.query) {
+    return true;
+  }
+  const std::optional<kv::Command> command = kv::DecodeCommand(forward.command.view());
+  return command && std::holds_alternative<kv::RenewLease>(*command);
+}
+
 }  // namespace
 
 void Forwarding::Enqueue(const Request& request, Bytes command, Requests& requests) {
@@ -76,8 +84,8 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
     timed_out.insert(in_flight_.extract(in_flight_.begin()));
   }
   RetryOrFail(std::move(timed_out), "the leader has not responded", node, requests);
-  if (node.now() >= next_query_retry_ && leader != unreachable_leader_) {
-    RepeatQueries(node);
+  if (node.now() >= next_repeat_ && leader != unreachable_leader_) {
+    RepeatLeaseCalls(node);
   }
   if (has_changed || node.now() >= deferred_until_) {
     unsent_.insert(unsent_.begin(), std::make_move_iterator(deferred_.begin()),
@@ -103,17 +111,17 @@ void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
 }
 
 // They keep their numbers, so that a slow response still counts.
-void Forwarding::RepeatQueries(const raft::Node& node) {
+void Forwarding::RepeatLeaseCalls(const raft::Node& node) {
   const Duration timeout = node.config().retransmit_timeout;
-  next_query_retry_ = Instant::Never();
+  next_repeat_ = Instant::Never();
   for (const auto& [number, command] : in_flight_) {
-    if (!command.query) {
+    if (command.lease_call == nullptr) {
       continue;
     }
-    next_query_retry_ = node.now() + timeout;
+    next_repeat_ = node.now() + timeout;
     if (node.now() >= command.sent + timeout) {
-      messages_.push_back(
-          node.MakeMessage(sent_to_, sent_term_, raft::Forward{number, {}, command.query}));
+      messages_.push_back(node.MakeMessage(sent_to_, sent_term_,
+                                           raft::Forward{number, command.command, command.query}));
     }
   }
 }
@@ -149,9 +157,8 @@ void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
       messages_.push_back(node.MakeMessage(sent_to_, sent_term_,
                                            raft::Forward{number_, command.command, command.query}));
       command.sent = node.now();
-      if (command.query) {
-        next_query_retry_ =
-            std::min(next_query_retry_, node.now() + node.config().retransmit_timeout);
+      if (command.lease_call != nullptr) {
+        next_repeat_ = std::min(next_repeat_, node.now() + node.config().retransmit_timeout);
       }
       in_flight_.emplace(number_, std::move(command));
     }
@@ -233,7 +240,7 @@ bool Forwarding::RecordIfNew(NodeId from, const raft::Forward& command, Term ter
   if (const auto next = seen_.upper_bound(key); next != seen_.begin()) {
     const auto& [first, run] = *std::prev(next);
     if (first.first == from && command.number <= run.last) {
-      return command.query.has_value();  // its response may be lost
+      return IsLeaseCall(command);  // its response may be lost
     }
     key = first.first == from && command.number == run.last + 1 ? first : key;
   }

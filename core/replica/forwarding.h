@@ -1,10 +1,10 @@
 // Forwards client commands from a follower to the leader. The leader returns the command's log position, and the
 // follower responds to the client when it applies that entry.
 //
-// A keep-alive has no entry, so the leader returns its result. A query for a lease's expiry
-// takes the same path.
+// A keep-alive has no entry, so the leader returns its result. A query for a lease's expiry takes the same path. Both
+// are repeated until the leader responds, because a follower is not told of a lost response.
 //
-// A command is forwarded once. If the leader changes before it has reported the log position, the connection closes, or
+// Any other command is forwarded once. If the leader changes before it has reported the log position, the connection closes, or
 // no response arrives in time, the command may or may not be in the log: its outcome is unknown.
 //
 // With Request::waits_for_leader, a command is retried if that is safe: it was refused with kNotLeader, or it is a
@@ -83,8 +83,8 @@ class Forwarding {
 
   // ---- At the leader
 
-  // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is a query or
-  // not a duplicate.
+  // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is a
+  // keep-alive, a query, or not a duplicate.
   bool RecordIfNew(NodeId from, const raft::Forward& command, Term term);
   void Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
@@ -100,7 +100,7 @@ class Forwarding {
   using CommandsByNumber = std::map<std::uint64_t, Command>;  // by command number
 
   void UpdateSeenTerm(const raft::Node& node);
-  void RepeatQueries(const raft::Node& node);
+  void RepeatLeaseCalls(const raft::Node& node);
   void RefuseImpatientQueries(Requests& requests);
   void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
   // Queues the command for a retry after a delay, or with the next leader.
@@ -118,7 +118,7 @@ class Forwarding {
   NodeId sent_to_;
   Term sent_term_;
   NodeId unreachable_leader_;
-  Instant next_query_retry_ = Instant::Never();
+  Instant next_repeat_ = Instant::Never();
   bool has_impatient_query_ = false;  // one without Request::waits_for_leader may be pending
 
   // The commands received in seen_term_, for deduplication: runs of consecutive numbers, by sender and first number.

@@ -198,12 +198,15 @@ class PageFile {
 }  // namespace
 
 absl::Status PageEraser::NoteWal(const Connection& writer, std::uint64_t page_bytes) {
+  if (std::exchange(noted_commits_, writer.wal_commits()) == writer.wal_commits()) {
+    return absl::OkStatus();
+  }
   LOCKSTEP_ASSIGN_OR_RETURN(
       const auto wal, RawFile::Open(writer.path() + "-wal", writer.vfs(), RawFile::Kind::kWal));
   if (wal.has_value()) {
     LOCKSTEP_ASSIGN_OR_RETURN(
         const auto written,
-        PagesInWal(*wal, static_cast<std::uint64_t>(writer.wal_pages()), page_bytes));
+        PagesInWal(*wal, static_cast<std::uint64_t>(writer.wal_pages()), page_bytes, noted_));
     due_.insert(written.begin(), written.lower_bound(next_));
   }
   return absl::OkStatus();

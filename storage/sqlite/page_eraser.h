@@ -9,12 +9,14 @@
 #define LOCKSTEP_STORAGE_SQLITE_PAGE_ERASER_H_
 
 #include <cstdint>
+#include <optional>
 #include <set>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/sqlite/free_space.h"
 #include "storage/sqlite/sqlite.h"
+#include "storage/sqlite/wal_check.h"
 
 namespace lockstep::storage {
 
@@ -32,6 +34,9 @@ class PageEraser {
  private:
   std::uint64_t next_ = 2;  // page 1 has only ever held the schema
   std::set<std::uint64_t> due_;
+  // A reader can delay the checkpoint for minutes, so each frame is read only once.
+  WalCursor noted_;
+  std::optional<std::uint64_t> noted_commits_;
 };
 
 }  // namespace lockstep::storage

@@ -354,6 +354,7 @@ void Connection::CountWalPages() {
       database_,
       [](void* connection, sqlite3*, const char*, int pages) {
         static_cast<Connection*>(connection)->wal_pages_ = pages;
+        ++static_cast<Connection*>(connection)->wal_commits_;
         return SQLITE_OK;
       },
       this);

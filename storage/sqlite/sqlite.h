@@ -139,6 +139,8 @@ class Connection {
   // pages the write-ahead log holds, repeated ones included, that were not moved into the file.
   void CountWalPages();
   int wal_pages() const { return wal_pages_; }
+  // The number of commits since CountWalPages().
+  std::uint64_t wal_commits() const { return wal_commits_; }
 
   // Of the file and its write-ahead log together.
   std::uint64_t size_bytes() const;
@@ -160,6 +162,7 @@ class Connection {
   std::string vfs_;
   sqlite3* database_ = nullptr;
   int wal_pages_ = 0;
+  std::uint64_t wal_commits_ = 0;
 };
 
 // BEGIN IMMEDIATE and COMMIT, prepared once: parsing them would cost more than a small commit.

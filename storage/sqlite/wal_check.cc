@@ -12,6 +12,8 @@ namespace {
 // sqlite.org/fileformat2.html#walformat
 constexpr std::size_t kWalHeaderBytes = 32;
 constexpr std::size_t kFrameHeaderBytes = 24;
+constexpr std::size_t kSaltsOffset = 16;  // in the header of the file
+constexpr std::size_t kSaltsBytes = 8;
 constexpr std::uint32_t kMagic = 0x377f0682;  // the lowest bit: checksums over big-endian words
 
 // What a disk writes whole or not at all; a larger unit is a multiple of it.
@@ -66,7 +68,7 @@ Header ParseHeader(std::string_view bytes) {
   }
   header.big_endian = (BigEndian(bytes, 0) & 1U) != 0;
   header.page_bytes = BigEndian(bytes, 8);
-  header.salts = bytes.substr(16, 8);
+  header.salts = bytes.substr(kSaltsOffset, kSaltsBytes);
   header.sums.Add(bytes.substr(0, 24), header.big_endian);
   header.valid = header.sums == Sums{BigEndian(bytes, 24), BigEndian(bytes, 28)} &&
                  header.page_bytes >= kSectorBytes && header.page_bytes <= 65'536;
@@ -158,12 +160,20 @@ absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64
 }
 
 absl::StatusOr<std::set<std::uint64_t>> PagesInWal(const RawFile& wal, std::uint64_t frames,
-                                                   std::uint64_t page_bytes) {
+                                                   std::uint64_t page_bytes, WalCursor& cursor) {
   std::set<std::uint64_t> pages;
+  if (wal.size_bytes() < kWalHeaderBytes) {
+    return pages;
+  }
+  std::string salts;
+  LOCKSTEP_RETURN_IF_ERROR(wal.ReadAll(kSaltsOffset, kSaltsBytes, &salts));
+  if (salts != cursor.salts) {
+    cursor = {.salts = salts};
+  }
   std::string number;
-  for (std::uint64_t frame = 0;
-       frame < frames && WalSizeOf(frame + 1, page_bytes) <= wal.size_bytes(); ++frame) {
-    LOCKSTEP_RETURN_IF_ERROR(wal.ReadAll(WalSizeOf(frame, page_bytes), 4, &number));
+  for (; cursor.frames < frames && WalSizeOf(cursor.frames + 1, page_bytes) <= wal.size_bytes();
+       ++cursor.frames) {
+    LOCKSTEP_RETURN_IF_ERROR(wal.ReadAll(WalSizeOf(cursor.frames, page_bytes), 4, &number));
     pages.insert(BigEndian(number, 0));
   }
   return pages;

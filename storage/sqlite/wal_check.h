@@ -38,9 +38,15 @@ absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& w
 // has found it. REQUIRES: `wal` is opened for writing; frames > 0.
 absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64_t frames);
 
-// Returns the numbers of the pages in the first `frames` frames.
+// How far a write-ahead log has been read.
+struct WalCursor {
+  std::string salts;  // they change when the log starts again
+  std::uint64_t frames = 0;
+};
+
+// Returns the numbers of the pages in those of the first `frames` frames that `cursor` has not passed, and advances it.
 absl::StatusOr<std::set<std::uint64_t>> PagesInWal(const RawFile& wal, std::uint64_t frames,
-                                                   std::uint64_t page_bytes);
+                                                   std::uint64_t page_bytes, WalCursor& cursor);
 
 // Returns the size of a write-ahead log with this number of frames.
 std::uint64_t WalSizeOf(std::uint64_t frames, std::uint64_t page_bytes);

@@ -127,6 +127,22 @@ TEST_F(KeepAliveTest, AReadOfALeaseSurvivesALostResponse) {
   EXPECT_NE(replicas_.FindReply<ReadResult>(read), nullptr);
 }
 
+TEST_F(KeepAliveTest, AKeepAliveSurvivesALostRequestAndALostResponse) {
+  Grant(10);
+  bool is_request_lost = false;
+  bool is_response_lost = false;
+  replicas_.Drop([&](const raft::Message& message) {
+    return (std::holds_alternative<raft::Forward>(message.body) &&
+            !std::exchange(is_request_lost, true)) ||
+           (std::holds_alternative<raft::ForwardReply>(message.body) &&
+            !std::exchange(is_response_lost, true));
+  });
+  const RequestId renewal = Send(follower_, kv::RenewLease{kLease});
+  replicas_.Run(Seconds(2));
+  EXPECT_TRUE(is_response_lost);
+  EXPECT_TRUE(IsRenewed(renewal));
+}
+
 TEST_F(KeepAliveTest, AnElectionNeitherResetsNorShortensATtl) {
   Grant(20);
   replicas_.Run(Seconds(10));

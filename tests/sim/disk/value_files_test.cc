@@ -327,6 +327,21 @@ TEST_F(ValueFilesTest, DefragmentationWaitsForReadersAndNeedsSpace) {
   ExpectIntactAfterRestart();
 }
 
+TEST_F(ValueFilesTest, DefragmentationReadsNothingWhileItWaits) {
+  const std::vector<std::string> secrets = StoreCompactedSecrets(40);
+  ASSERT_TRUE(state().ReadPart({.peer = {1}, .view = 1, .offset = 0, .bytes_max = 1}).ok());
+  for (int round = 0; round < 3; ++round) {
+    Store(Overwrite(100, 110, 500));
+    ASSERT_EQ(state().Defragment().value(), storage::DefragmentResult::kInProgress);
+    const std::uint64_t read = disk_.counters().bytes_read;
+    EXPECT_EQ(Defragment(state()).value(), storage::DefragmentResult::kInProgress);
+    EXPECT_EQ(disk_.counters().bytes_read, read);
+  }
+  ASSERT_EQ(state().CloseView(), absl::OkStatus());
+  EXPECT_EQ(Defragment(state()).value(), storage::DefragmentResult::kDone);
+  EXPECT_EQ(FileWithRemainsOf(disk_, secrets), "");
+}
+
 TEST_F(ValueFilesTest, APowerCutDuringDefragmentationLosesNothing) {
   const std::vector<std::string> secrets = StoreCompactedSecrets(8);
   store_.reset();
