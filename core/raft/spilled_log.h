@@ -19,6 +19,8 @@ namespace lockstep::raft {
 class SpilledLog {
  public:
   bool empty() const { return chunks_.empty(); }
+  // Whether a live follower needs these entries.
+  bool is_being_read() const { return !in_memory_.empty(); }
   // The position before the first entry. REQUIRES: !empty().
   LogPosition base() const { return chunks_.front().base; }
   // The size of the chunks that have entries after `index`.

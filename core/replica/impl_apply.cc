@@ -248,7 +248,9 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
 }
 
 void Replica::Impl::RequestMaintenanceIfDue() {
-  if (const std::optional<Maintenance> step = maintenance_.BeginStep(node_.now())) {
+  const bool is_catching_up =
+      node_.spilled().is_being_read() || node_.leader_commit() > node_.log().last_index();
+  if (const std::optional<Maintenance> step = maintenance_.BeginStep(node_.now(), is_catching_up)) {
     effects_.maintenance = step;
   }
 }

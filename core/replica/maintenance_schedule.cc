@@ -35,7 +35,7 @@ void MaintenanceSchedule::RequireStep(Instant now) {
   has_space_to_free_ = true;
 }
 
-std::optional<Maintenance> MaintenanceSchedule::BeginStep(Instant now) {
+std::optional<Maintenance> MaintenanceSchedule::BeginStep(Instant now, bool is_catching_up) {
   if (now < deadline()) {
     return std::nullopt;
   }
@@ -45,7 +45,8 @@ std::optional<Maintenance> MaintenanceSchedule::BeginStep(Instant now) {
     is_in_pass_ = true;
     next_pass_ = now + pass_interval_;
   }
-  return Maintenance{.scrub_bytes = is_in_pass_ ? step_bytes_ : 0,
+  const std::uint64_t bytes = is_catching_up ? (step_bytes_ + 7) / 8 : step_bytes_;
+  return Maintenance{.scrub_bytes = is_in_pass_ ? bytes : 0,
                      .is_disk_short = is_disk_short_,
                      .scrub_origin = scrub_origin_};
 }

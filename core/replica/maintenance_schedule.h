@@ -25,8 +25,9 @@ class MaintenanceSchedule {
   // Records a measurement of the disk. How much work is worth its cost depends on the free space.
   void DiskMeasured(std::uint64_t free_bytes, bool is_disk_short, Instant now);
 
-  // Returns a step if one is due. No other is until EndStep().
-  std::optional<Maintenance> BeginStep(Instant now);
+  // Returns a step if one is due. No other is until EndStep(). Checkpoints and reads of the spilled log queue behind a
+  // step, so it is short while a member that needs them `is_catching_up`.
+  std::optional<Maintenance> BeginStep(Instant now, bool is_catching_up = false);
   void EndStep(const MaintenanceResult& result, Instant now);
 
   // Returns when BeginStep() must be called, which may be never.

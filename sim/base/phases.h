@@ -1,4 +1,4 @@
-// Tracks the parts of a run in which more than safety is checked.
+// Tracks the part of a run in which more than safety is checked.
 
 #ifndef LOCKSTEP_SIM_BASE_PHASES_H_
 #define LOCKSTEP_SIM_BASE_PHASES_H_
@@ -14,26 +14,6 @@
 #include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
-
-// Tracks how long a run has been free of faults. Checks for wasted work or memory apply only in such a period.
-class FaultFreePeriod {
- public:
-  // Mark the start and the end of a lasting disturbance: a fault or an operator's request. Calls nest.
-  void BeginDisturbance() { ++active_; }
-  void EndDisturbance(SimTime now) {
-    --active_;
-    Disturbed(now);
-  }
-  // Records a brief disturbance, such as a lost or late message, whose effect is over at `until`.
-  void Disturbed(SimTime until) { since_ = std::max(since_, until); }
-
-  // Whether there has been no disturbance for `time`.
-  bool HasLasted(Duration time, SimTime now) const { return active_ == 0 && now >= since_ + time; }
-
- private:
-  int active_ = 0;
-  SimTime since_;
-};
 
 // The liveness phase is the part of a run in which a healthy quorum must make progress (docs/simulator/model.md). This
 // class gives clients the nodes to call, and decides which requests must succeed in time.

@@ -147,11 +147,16 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddMemberChangeCheckers();
   AddStallCheckers();
   AddWriteCheckers();
+  AddWaitCheckers();
   AddOutageCheckers();
   AddHealthCheckers();
   AddResourceCheckers();
   AddUsageCheckers();
   AddProbes();
+}
+
+bool Checker::HasHadBacklog(const SimNode& node) const {
+  return node.IsTouchedBy(Cause::kBacklog, RestTime(context_.settings));
 }
 
 bool Checker::HasForeignEnd(const SimNode& node, const raft::Message& message) const {

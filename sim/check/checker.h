@@ -11,6 +11,7 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
+#include "sim/base/causes.h"
 #include "sim/base/fail.h"
 #include "sim/base/phases.h"
 #include "sim/check/judge/judge.h"
@@ -25,7 +26,7 @@ struct CheckContext {
   const Plan& plan;
   const std::uint64_t& program_inputs;  // of an external program, so far
   const Judge& judge;
-  const FaultFreePeriod& fault_free;
+  Causes& causes;
   const LivenessPhase& liveness;
   ProbeCounts& probes;
   const std::vector<std::unique_ptr<SimNode>>& nodes;
@@ -39,10 +40,8 @@ class Checker : public NodeListener {
   const Reference& reference() const { return judge_.reference(); }
   // Whether reference() models the node's data.
   static bool HasReference(const SimNode& node) { return !node.has_foreign_identity(); }
-  // Whether the run's settings may let a slow checkpoint stall a follower's log.
-  bool MayReachBacklog() const {
-    return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;
-  }
+  // Whether a slow checkpoint may have stalled the node's log or its writes, now or a moment ago.
+  bool HasHadBacklog(const SimNode& node) const;
   // Whether either end of the message is not the member whose ID it uses.
   bool HasForeignEnd(const SimNode& node, const raft::Message& message) const;
   // Whether only its term could allow the node to ignore the message. This and all below require node.running().
@@ -98,6 +97,7 @@ class Checkers {
   void AddMemberChangeCheckers();
   void AddStallCheckers();
   void AddWriteCheckers();
+  void AddWaitCheckers();
   void AddOutageCheckers();
   void AddHealthCheckers();
   void AddResourceCheckers();

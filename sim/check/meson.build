@@ -20,6 +20,7 @@ sim_src += files(
   'liveness/resources.cc',
   'liveness/stalls.cc',
   'liveness/usage.cc',
+  'liveness/waits.cc',
   'liveness/writes.cc',
   'membership/changes.cc',
   'membership/configurations.cc',

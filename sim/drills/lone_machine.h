@@ -18,11 +18,10 @@ class LoneMachine {
  public:
   // REQUIRES: `settings` are DeployedSettings() for one machine.
   LoneMachine(const Settings& settings, const Random& random)
-      : network_(NetworkSettingsOf(settings), 1, 0, random.Child(0), scheduler_, probes_,
-                 fault_free_),
+      : network_(NetworkSettingsOf(settings), 1, 0, random.Child(0), scheduler_, probes_, causes_),
         calls_(scheduler_, network_, trace_, random.Child(1), Seconds(1)),
         node_(NodeId{1}, settings, ClockError(), random.Child(3).Child(0),
-              {scheduler_, network_, trace_, probes_, fault_free_, calls_}, {}),
+              {scheduler_, network_, trace_, probes_, causes_, calls_}, {}),
         commands_(scheduler_, nullptr, random.Child(2)) {}
 
   SimNode& node() { return node_; }
@@ -50,7 +49,7 @@ class LoneMachine {
  private:
   Scheduler scheduler_;
   ProbeCounts probes_;
-  FaultFreePeriod fault_free_;
+  Causes causes_;
   Trace trace_;
   Network network_;
   RpcNetwork calls_;

@@ -94,10 +94,12 @@ void CorruptPage(ActiveFault& active) {
 void LimitSpace(ActiveFault& active, std::uint64_t bytes) {
   active.SetDowntime(active.fault.lasts / 4);
   active.node().disk().SetRoom(bytes);
+  active.node().machine().world.causes.Begin(Cause::kNoSpace, active.node().number());
 }
 
 void RestoreSpace(ActiveFault& active) {
   active.node().disk().SetRoom(Disk::kPlenty);
+  active.node().machine().world.causes.End(Cause::kNoSpace, active.now(), active.node().number());
   active.node().PollDiskSpace();
 }
 

@@ -42,11 +42,11 @@ NodeId LeaderOf(const Nodes& nodes) {
 }
 
 Nemesis::Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& recorder,
-                 FaultFreePeriod& fault_free)
+                 Causes& causes)
     : targets_(targets),
       trace_(trace),
       recorder_(recorder),
-      fault_free_(fault_free),
+      causes_(causes),
       downtime_(static_cast<std::size_t>(targets.plan.settings.nodes),
                 Microseconds(targets.plan.settings.election_timeout_us)) {}
 
@@ -102,12 +102,12 @@ std::size_t Nemesis::Begin(const Fault& fault) {
     targets_.program.FaultBegins(fault, Describe(fault));
   }
   trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | active.id.value);
-  fault_free_.BeginDisturbance();
+  causes_.Begin(Cause::kFault);
   row.begin(active);
   if (row.lasts) {
     targets_.scheduler.After(fault.lasts, EventKind::kFaultEnd, 0, 0, number);
   } else {
-    fault_free_.EndDisturbance(active.now());
+    causes_.End(Cause::kFault, active.now());
   }
   return number;
 }
@@ -120,7 +120,7 @@ void Nemesis::End(std::size_t number) {
   active.ended = true;
   const FaultRow& row = RowOf(active.fault.kind);
   if (row.lasts) {
-    fault_free_.EndDisturbance(active.now());
+    causes_.End(Cause::kFault, active.now());
   }
   if (row.end != nullptr) {
     row.end(active);
@@ -235,7 +235,7 @@ void Nemesis::ApplyPendingCrashes() {
       Upgrade(*node);
     }
     if (node->restart_count() != 0 && upgrades_.erase(node->number()) != 0) {
-      fault_free_.EndDisturbance(targets_.scheduler.now());
+      causes_.End(Cause::kFault, targets_.scheduler.now());
     }
   }
 }
@@ -253,7 +253,7 @@ void Nemesis::Upgrade(SimNode& node) {
       targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
   const auto [due, is_new] = upgrades_.emplace(node.number(), later);
   if (is_new) {
-    fault_free_.BeginDisturbance();
+    causes_.Begin(Cause::kFault);
   }
   if (healed_ || targets_.scheduler.now() >= due->second) {
     Crash(node, {});

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "core/types.h"
-#include "sim/base/phases.h"
+#include "sim/base/causes.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
 #include "sim/check/judge/judge.h"
@@ -92,8 +92,7 @@ struct ActiveFault {
 class Nemesis {
  public:
   // REQUIRES: all referenced objects outlive this.
-  Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& recorder,
-          FaultFreePeriod& fault_free);
+  Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& recorder, Causes& causes);
 
   // Begins `fault` now, regardless of Fault::at. Returns the number to pass to End().
   // REQUIRES: the fault passes sim::Validate().
@@ -144,7 +143,7 @@ class Nemesis {
   const Targets targets_;
   Trace& trace_;
   story::TraceRecorder& recorder_;
-  FaultFreePeriod& fault_free_;
+  Causes& causes_;
 
   std::vector<Duration> downtime_;
   std::map<NodeId, SimTime> upgrades_;  // when each pending upgrade is due

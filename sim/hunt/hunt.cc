@@ -287,9 +287,9 @@ class Hunter {
 
   // ---- What was found
 
-  std::vector<Finding> LookInto(std::vector<Cause> causes) {
+  std::vector<Finding> LookInto(std::vector<FailureGroup> causes) {
     std::vector<Finding> findings;
-    for (Cause& cause : causes) {
+    for (FailureGroup& cause : causes) {
       Finding finding{.cause = std::move(cause)};
       if (options_.folder.has_value()) {
         finding.folder = *options_.folder + "/" +

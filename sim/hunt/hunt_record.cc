@@ -60,17 +60,17 @@ std::vector<Probe> HuntRecord::NeverReached() const {
   return never;
 }
 
-std::vector<Cause> GroupByCause(const std::vector<HuntFailure>& failures) {
+std::vector<FailureGroup> GroupByCause(const std::vector<HuntFailure>& failures) {
   std::map<std::string, std::vector<HuntFailure>> by_cause;
   for (const HuntFailure& failure : failures) {
     by_cause[CauseOf(failure.failure)].push_back(failure);
   }
-  std::vector<Cause> causes;
+  std::vector<FailureGroup> causes;
   for (auto& [text, group] : by_cause) {
     std::ranges::sort(group, {}, Speed);
     causes.push_back({.text = text, .failures = std::move(group)});
   }
-  std::stable_sort(causes.begin(), causes.end(), [](const Cause& a, const Cause& b) {
+  std::stable_sort(causes.begin(), causes.end(), [](const FailureGroup& a, const FailureGroup& b) {
     return Speed(a.failures.front()) < Speed(b.failures.front());
   });
   return causes;

@@ -61,12 +61,12 @@ struct HuntRecord {
 
 // Failures that look alike (CauseOf() in run_report.h), the one that is quickest to repeat first:
 // with the fewest events, then the least work, then the lowest seed.
-struct Cause {
+struct FailureGroup {
   std::string text;
   std::vector<HuntFailure> failures;
 };
 // In the order of their first failures' events.
-std::vector<Cause> GroupByCause(const std::vector<HuntFailure>& failures);
+std::vector<FailureGroup> GroupByCause(const std::vector<HuntFailure>& failures);
 
 // The record as JSON, and back. Nullopt with `error` if `text` is no record.
 std::string WriteRecord(const HuntRecord& record);

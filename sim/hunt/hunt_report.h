@@ -17,7 +17,7 @@ namespace lockstep::sim {
 
 // A cause, and what was made of its quickest failure.
 struct Finding {
-  Cause cause;
+  FailureGroup cause;
   std::optional<ShrinkResult> shrunk;
   std::string folder;       // of its artifacts; empty if none were asked for
   std::string explanation;  // further lines of the summary

@@ -9,6 +9,7 @@
 #include "core/raft/node.h"
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/datadir/member_file.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
@@ -121,7 +122,11 @@ Duration Latency::Occupy(Duration usual, Duration extra) {
   const SimTime end = world_.scheduler.now() + usual + extra;
   busy_until_ = std::max(busy_until_, end);
   if (extra > Duration()) {
-    world_.fault_free.Disturbed(end);  // the fault may end earlier
+    world_.causes.Record(Cause::kFault, end);  // the fault may end earlier
+  }
+  // A sync consists of a few operations.
+  if (usual + extra >= server::kSlowLogSync / 8) {
+    world_.causes.Record(Cause::kDelay, end, machine_);
   }
   return usual + extra;
 }
@@ -149,7 +154,7 @@ Machine::Machine(Owner* machine_owner, NodeId machine_number,
       world(context),
       addresses(initial_addresses),
       clock(error.offset, error.drift_ppm),
-      latency(settings, context, random.Child(0)),
+      latency(machine_number, settings, context, random.Child(0)),
       vfs(disk, UnusedVfsName("simulated-" + initial_addresses.peer.host), random.Child(1)),
       process_random_(random.Child(2)),
       measures_heap_(settings.memory_bytes != 0) {
@@ -209,6 +214,7 @@ void Machine::KillProcess() {
 
 void Machine::Pause() {
   ++pauses_;
+  world.causes.Begin(Cause::kDelay, number);
   if (has_process()) {
     process_->Pause();
   }
@@ -217,6 +223,7 @@ void Machine::Pause() {
 
 void Machine::Resume() {
   --pauses_;
+  world.causes.End(Cause::kDelay, world.scheduler.now(), number);
   if (has_process()) {
     process_->Resume();
   }
@@ -229,9 +236,10 @@ void Machine::Resume() {
 }
 
 void Machine::ClockChanged() {
+  world.causes.Record(Cause::kDelay, world.scheduler.now(), number);
   // After a step back, the replica's timers do not fire until the clock has caught up.
   if (const SimTime again = clock.WhenCaughtUp(world.scheduler.now()); again != SimTime::Never()) {
-    world.fault_free.Disturbed(again);
+    world.causes.Record(Cause::kFault, again);
   }
   if (serves()) {
     services_->driver().ScheduleTimer();

@@ -17,9 +17,9 @@
 #include "net/transport.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/membership/launcher.h"
+#include "sim/base/causes.h"
 #include "sim/base/clock.h"
 #include "sim/base/heap.h"
-#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/base/scheduler.h"
@@ -49,7 +49,7 @@ struct MachineContext {
   Network& network;
   Trace& trace;
   ProbeCounts& probes;  // coverage counters
-  FaultFreePeriod& fault_free;
+  Causes& causes;
   RpcNetwork& calls;
 };
 
@@ -66,8 +66,12 @@ class Latency {
   static constexpr Duration kPerfectDiskTimeMax = Microseconds(600);
   static constexpr Duration kPerfectThreadSwitch = Microseconds(5);
 
-  Latency(const Settings& settings, MachineContext world, const Random& random)
-      : planned_(settings), settings_(settings), world_(world), random_(random) {}
+  Latency(NodeId machine, const Settings& settings, MachineContext world, const Random& random)
+      : machine_(machine),
+        planned_(settings),
+        settings_(settings),
+        world_(world),
+        random_(random) {}
 
   Duration DrawLogWrite() { return DrawWrite({}); }
   Duration DrawStateWrite() { return DrawWrite(state_stalled_until_); }
@@ -102,6 +106,7 @@ class Latency {
   Duration DrawWrite(SimTime stalled_until);
   Duration Occupy(Duration usual, Duration extra);
 
+  const NodeId machine_;
   const Settings planned_;
   Settings settings_;
   MachineContext world_;

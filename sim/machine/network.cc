@@ -4,11 +4,19 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "core/kv/codec.h"
 #include "net/codec.h"
 #include "sim/machine/transport_codec.h"
 
 namespace lockstep::sim {
 namespace {
+
+// Keep-alives and reads of a lease can be repeated, so their loss excuses nothing.
+bool IsWrite(const raft::Forward& forward) {
+  const std::optional<kv::Command> command =
+      forward.query ? std::nullopt : kv::DecodeCommand(forward.command.view());
+  return command && !std::holds_alternative<kv::RenewLease>(*command);
+}
 
 // A connection's buffers are finite: a clogged link loses the messages beyond this number.
 constexpr std::size_t kHeldMax = 10'000;
@@ -42,15 +50,14 @@ NetworkSettings NetworkSettingsOf(const Settings& settings) {
 }
 
 Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients,
-                 Random random, Scheduler& scheduler, ProbeCounts& probes,
-                 FaultFreePeriod& fault_free)
+                 Random random, Scheduler& scheduler, ProbeCounts& probes, Causes& causes)
     : settings_(settings),
       nodes_(nodes),
       machines_(nodes),
       links_(nodes * nodes),
       scheduler_(scheduler),
       probes_(probes),
-      fault_free_(fault_free) {
+      causes_(causes) {
   for (std::size_t i = 0; i < links_.size(); ++i) {
     links_[i].random = random.Child(i);
   }
@@ -78,7 +85,7 @@ Duration Network::DrawDelay(Random& random) {
   }
   if (settings_.tail_permille > 0 && random.Chance(settings_.tail_permille, 1000)) {
     delay = delay + Duration{random.Between(0, settings_.delay_tail.ns)};
-    fault_free_.Disturbed(scheduler_.now() + delay);
+    causes_.Record(Cause::kFault, scheduler_.now() + delay);
   }
   if (extra_delay_ > Duration{}) {
     delay = delay + Duration{random.Between(0, extra_delay_.ns)};
@@ -138,7 +145,7 @@ void Network::CopyLate(Link& link, const raft::Message& message, const Route& ro
     listener_->Duplicated(message, route);
   }
   const Duration late{link.random.Between(0, settings_.late_copy.ns)};
-  fault_free_.Disturbed(scheduler_.now() + late);
+  causes_.Record(Cause::kFault, scheduler_.now() + late);
   Deliver({message, route}, scheduler_.now() + late);
 }
 
@@ -185,11 +192,17 @@ void Network::Stray(Link& link, raft::Message message, Route route) {
 void Network::Lose(const raft::Message& message, const Route& route, Probe probe, const char* why) {
   probes_.Count(probe);
   if (probe != Probe::kMessageRefusedByQueue) {
-    fault_free_.Disturbed(scheduler_.now());  // a full queue is the sender's fault
+    causes_.Record(Cause::kFault, scheduler_.now());  // a full queue is the sender's fault
   }
-  if (std::holds_alternative<raft::Forward>(message.body) ||
-      std::holds_alternative<raft::ForwardReply>(message.body)) {
-    last_lost_forward_ = scheduler_.now();
+  const bool is_reported = settings_.reports_losses && (probe == Probe::kMessageLostOnCutLink ||
+                                                        probe == Probe::kMessageRefusedByQueue);
+  if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+    if (!is_reported && IsWrite(*forward)) {
+      causes_.Record(Cause::kLostWrite, scheduler_.now(), route.from);
+    }
+  } else if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
+             reply != nullptr && !reply->lease) {
+    causes_.Record(Cause::kLostWrite, scheduler_.now(), route.to);
   }
   if (Link& link = LinkOf(route.from, route.to); link.cuts > 0 && net::GoesInSequence(message)) {
     link.lost_in_sequence = true;
@@ -316,7 +329,7 @@ std::optional<raft::Message> Network::Take(const Event& event) {
     if (Link& link = LinkOf(arrived.route.from, arrived.route.to);
         link.random.Chance(settings_.reset_permille, 1000)) {
       link.lost_in_sequence = true;
-      fault_free_.Disturbed(scheduler_.now());
+      causes_.Record(Cause::kFault, scheduler_.now());
       NoticeLossAt(scheduler_.now(), arrived.route.from, arrived.route.to);
     }
   }

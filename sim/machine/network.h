@@ -15,7 +15,7 @@
 #include "core/raft/message.h"
 #include "core/random.h"
 #include "core/types.h"
-#include "sim/base/phases.h"
+#include "sim/base/causes.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
 #include "sim/plan/plan.h"
@@ -92,10 +92,10 @@ class NetworkListener {
 class Network {
  public:
   // `random` is the parent of one stream for each link. Messages are handed over as kDeliver
-  // events of `scheduler`. Machine numbers run from 1 to `nodes`. `fault_free` is told of whatever is lost, or
+  // events of `scheduler`. Machine numbers run from 1 to `nodes`. `causes` is told of whatever is lost, or
   // later than usual.
   Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients, Random random,
-          Scheduler& scheduler, ProbeCounts& probes, FaultFreePeriod& fault_free);
+          Scheduler& scheduler, ProbeCounts& probes, Causes& causes);
 
   // From now on `listener` is told what becomes of messages. REQUIRES: it outlives this.
   void TellTo(NetworkListener& listener) { listener_ = &listener; }
@@ -129,8 +129,7 @@ class Network {
   void Cut(NodeId from, NodeId to);
   void Mend(NodeId from, NodeId to);
   bool IsCut(NodeId from, NodeId to) const;
-  // When a forwarded command or its response was last lost.
-  std::optional<SimTime> last_lost_forward() const { return last_lost_forward_; }
+  Causes& causes() const { return causes_; }
 
   // Every message of the link takes so much longer; of later calls the sum counts.
   void SlowDown(NodeId from, NodeId to, Duration by);
@@ -217,8 +216,8 @@ class Network {
   std::uint64_t delivered_ = 0;
   Scheduler& scheduler_;
   ProbeCounts& probes_;
-  FaultFreePeriod& fault_free_;
-  std::optional<SimTime> last_lost_forward_;
+  Causes& causes_;
+
   NetworkListener* listener_ = nullptr;
 };
 

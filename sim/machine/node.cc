@@ -50,7 +50,7 @@ void SimNode::Stop(Duration timeout) {
   if (!running() || paused() || crash_is_due() || std::exchange(is_stopping_, true)) {
     return;
   }
-  world_.fault_free.BeginDisturbance();
+  world_.causes.Begin(Cause::kFault);
   machine_.services().Stop(timeout, [this] {
     world_.probes.Count(Probe::kNodeShutDown);
     Exit("it was asked to stop");
@@ -65,9 +65,9 @@ void SimNode::Exit(std::string reason, server::ExitCode code) {
 
 void SimNode::Crash() {
   if (std::exchange(is_stopping_, false)) {
-    world_.fault_free.EndDisturbance(now());
+    world_.causes.End(Cause::kFault, now());
   }
-  world_.fault_free.Disturbed(now());  // the fault that causes it may have ended long ago
+  world_.causes.Record(Cause::kFault, now());  // the fault that causes it may have ended long ago
   const std::uint64_t how = crash_random_.Below(4);
   const bool power_cut = disk().crashed() || (!exits_voluntarily_ && how != 0);
   Notify(&NodeListener::Stops, power_cut);
@@ -85,10 +85,10 @@ void SimNode::Crash() {
 void SimNode::Kill() {
   is_kept_down_ = true;
   if (std::exchange(is_stopping_, false)) {
-    world_.fault_free.EndDisturbance(now());
+    world_.causes.End(Cause::kFault, now());
   }
   if (has_process()) {
-    world_.fault_free.Disturbed(now());
+    world_.causes.Record(Cause::kFault, now());
     Notify(&NodeListener::Stops, false);
   }
   disk().KillProcess();

@@ -43,6 +43,10 @@ class SimNode final : private Machine::Owner {
 
   // The machine's number, by which plans, clients and the Network name it.
   NodeId number() const { return machine_.number; }
+  // Whether the cause has touched this machine in the last `time`.
+  bool IsTouchedBy(Cause cause, Duration time) const {
+    return world_.causes.Touched(cause, number(), time, now());
+  }
   // The node ID of the latest process. An initial member begins with its number, and a spare with 0.
   NodeId id() const { return id_; }
   Machine& machine() { return machine_; }

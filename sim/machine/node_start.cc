@@ -206,7 +206,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
   refusals_ = 0;
-  world_.fault_free.Disturbed(now());
+  world_.causes.Record(Cause::kFault, now());
   server::Settings running = server;
   running.core = config_;
   machine_.Serve(running, *std::move(replica), std::move(store),

@@ -19,6 +19,7 @@ void ReportStage(const RpcConnection& connection, CallStage stage) {
 
 }  // namespace
 
+std::string HostOfClient(std::size_t client) { return "10.0.1." + std::to_string(client + 1); }
 std::string PeerAddressOf(NodeId id) { return "10.0.0." + std::to_string(id.value) + ":7101"; }
 std::string ClientAddressOf(NodeId id) { return "10.0.0." + std::to_string(id.value) + ":7201"; }
 

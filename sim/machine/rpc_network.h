@@ -34,6 +34,7 @@ namespace lockstep::sim {
 // Return the default addresses of machine `id`.
 std::string PeerAddressOf(NodeId id);
 std::string ClientAddressOf(NodeId id);
+std::string HostOfClient(std::size_t client);
 
 // Simulates the certificate that a client presents. Without this header, the common name is root.
 inline constexpr char kCommonNameHeader[] = "simulated-common-name";

@@ -42,10 +42,18 @@ class RpcPort::ServerCall final : public rpc::Client {
         connection_(std::move(connection)),
         headers_(std::move(headers)),
         peer_(caller().client.has_value()
-                  ? absl::StrCat("ipv4:10.0.1.", *caller().client + 1, ":", caller().connection)
-                  : absl::StrCat("ipv4:10.0.0.", caller().machine.value, ":0")) {}
+                  ? absl::StrCat("ipv4:", HostOfClient(*caller().client), ":", caller().connection)
+                  : absl::StrCat("ipv4:10.0.0.", caller().machine.value, ":0")) {
+    if (caller().is_stalled) {
+      port_.network_.network_.causes().Begin(Cause::kUnreadResponse, port_.machine());
+    }
+  }
   // Destroys the exchange first, because it may use the other members.
   ~ServerCall() override {
+    if (caller().is_stalled) {
+      RpcNetwork& calls = port_.network_;
+      calls.network_.causes().End(Cause::kUnreadResponse, calls.scheduler_.now(), port_.machine());
+    }
     finished_ = true;
     exchange.reset();
     DropRequest();

@@ -16,14 +16,14 @@ constexpr NodeId kUnusedNodeId{1000};
 
 }  // namespace
 
-Operator::Operator(const UserWorld& world, FaultFreePeriod& fault_free, const Random& random)
+Operator::Operator(const UserWorld& world, Causes& causes, const Random& random)
     : settings_(world.plan.settings),
       nodes_(world.nodes),
       judge_(world.judge),
       random_(random.Child(kTasks)),
       dns_random_(random.Child(kDns)),
       world_(world),
-      fault_free_(fault_free),
+      causes_(causes),
       process_(world.scheduler, nullptr, random.Child(kProcess)),
       client_(world, process_, random.Child(kRequests),
               [this] { return (is_essential_ || !healed_) && process_.Now() < deadline_; }),
@@ -72,7 +72,7 @@ void Operator::Queue(const Task& task) {
 void Operator::Wake() {
   if (!is_busy_) {
     is_busy_ = true;
-    fault_free_.BeginDisturbance();
+    causes_.Begin(Cause::kFault);
     // Start in a separate event, because a node may be in the middle of its start.
     process_.Post({}, [this] { process_.Start([this] { Run(); }); });
   }
@@ -91,7 +91,7 @@ void Operator::Run() {
     Do(task);
   }
   is_busy_ = false;
-  fault_free_.EndDisturbance(world_.scheduler.now());
+  causes_.End(Cause::kFault, world_.scheduler.now());
 }
 
 void Operator::Do(const Task& task) {

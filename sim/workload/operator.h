@@ -27,7 +27,7 @@ namespace lockstep::sim {
 class Operator final : public NodeListener {
  public:
   // REQUIRES: all referenced objects outlive this.
-  Operator(const UserWorld& world, FaultFreePeriod& fault_free, const Random& random);
+  Operator(const UserWorld& world, Causes& causes, const Random& random);
   ~Operator() override { Stop(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
@@ -87,7 +87,7 @@ class Operator final : public NodeListener {
   Random random_;
   Random dns_random_;
   const UserWorld& world_;
-  FaultFreePeriod& fault_free_;
+  Causes& causes_;
   Process process_;
   MemberClient client_;
 

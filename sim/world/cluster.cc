@@ -129,7 +129,7 @@ class SimBuggifier final : public Buggifier {
       return false;
     }
     world_.probes.Count(Probe::kBuggified);
-    world_.fault_free.Disturbed(world_.scheduler.now());
+    world_.causes.Record(Cause::kFault, world_.scheduler.now());
     return true;
   }
 
@@ -153,7 +153,7 @@ Cluster::Cluster(World& world, std::uint16_t number, const Plan& plan)
       liveness_(static_cast<std::size_t>(plan.settings.nodes)),
       network_(NetworkSettingsOf(plan.settings), static_cast<std::size_t>(plan.settings.nodes),
                static_cast<std::size_t>(plan.settings.clients), Random(plan.seed).Child(kNetwork),
-               scheduler_, probes_, fault_free_),
+               scheduler_, probes_, causes_),
       calls_(scheduler_, network_, trace_, Random(plan.seed).Child(kCalls),
              Microseconds(2 * plan.settings.election_timeout_us)),
       user_world_{plan,   nodes_,  scheduler_, calls_, liveness_,
@@ -161,10 +161,10 @@ Cluster::Cluster(World& world, std::uint16_t number, const Plan& plan)
       clients_(user_world_, Random(plan.seed).Child(kClients)),
       users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_, nodes_),
-      operators_(user_world_, fault_free_, Random(plan.seed).Child(kOperators)),
+      operators_(user_world_, causes_, Random(plan.seed).Child(kOperators)),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, program_, operators_, *this,
                        judge_, scheduler_, probes_},
-               trace_, recorder_, fault_free_),
+               trace_, recorder_, causes_),
       refused_(std::make_unique<RefusedConnections>(plan.settings, nodes_, network_, scheduler_,
                                                     Random(plan.seed).Child(kRefusedConnections))),
       buggifier_(std::make_unique<SimBuggifier>(plan.settings.buggify,
@@ -191,8 +191,8 @@ Cluster::Cluster(World& world, std::uint16_t number, const Plan& plan)
     nodes_.push_back(std::make_unique<SimNode>(NodeId{id}, plan.settings, plan.clocks[id - 1],
                                                nodes.Child(id), context_, listeners));
   }
-  checkers_.emplace(CheckContext{plan.settings, plan, program_inputs_, judge_, fault_free_,
-                                 liveness_, probes_, nodes_},
+  checkers_.emplace(CheckContext{plan.settings, plan, program_inputs_, judge_, causes_, liveness_,
+                                 probes_, nodes_},
                     judge_);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     if (!plan.settings.is_deployed) {

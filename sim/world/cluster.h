@@ -15,6 +15,7 @@
 
 #include "core/base/buggify.h"
 #include "core/types.h"
+#include "sim/base/causes.h"
 #include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
@@ -109,7 +110,7 @@ class Cluster : private ProcedureRunner {
   std::uint64_t events() const { return scheduler_.popped(); }
   std::uint16_t number() const { return number_; }
   Scheduler& scheduler() { return scheduler_; }
-  FaultFreePeriod& fault_free() { return fault_free_; }
+  Causes& causes() { return causes_; }
   const Plan& plan() const { return plan_; }
   // These take a machine's number, which is also what HealthyNodes() and Leader() return.
   SimNode& node(NodeId id) { return *nodes_[id.value - 1]; }
@@ -172,11 +173,11 @@ class Cluster : private ProcedureRunner {
   Scheduler scheduler_;
   story::TraceRecorder recorder_;
   Judge judge_;
-  FaultFreePeriod fault_free_;
+  Causes causes_;
   LivenessPhase liveness_;
   Network network_;
   RpcNetwork calls_;
-  const MachineContext context_{scheduler_, network_, trace_, probes_, fault_free_, calls_};
+  const MachineContext context_{scheduler_, network_, trace_, probes_, causes_, calls_};
   Triggers triggers_{probes_};
   std::optional<Checkers> checkers_;
   Nodes nodes_;

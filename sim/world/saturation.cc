@@ -232,8 +232,8 @@ void Saturation::RepeatFaults(std::int64_t round) {
       AwaitRecovery();
     }
   };
-  FaultFreePeriod& fault_free = cluster_.node(leader).machine().world.fault_free;
-  fault_free.BeginDisturbance();
+  Causes& causes = cluster_.node(leader).machine().world.causes;
+  causes.Begin(Cause::kFault);
   for (const Fault& fault : cluster_.plan().faults) {
     if (fault.lasts == kForever) {
       continue;
@@ -257,7 +257,7 @@ void Saturation::RepeatFaults(std::int64_t round) {
     move_leader(follower);
   }
   move_leader(leader);
-  fault_free.EndDisturbance(cluster_.now());
+  causes.End(Cause::kFault, cluster_.now());
   terms_ = cluster_.judge().terms_led();
 }
 
@@ -297,10 +297,10 @@ void Saturation::RunRound(std::int64_t round) {
     RepeatFaults(round);
   } else if (std::cmp_greater_equal(settings_.saturated_rounds, kCheckedRoundsMin)) {
     CheckLeaderIsStable();
-    FaultFreePeriod& fault_free = cluster_.node(members_.front()).machine().world.fault_free;
-    fault_free.BeginDisturbance();
+    Causes& causes = cluster_.node(members_.front()).machine().world.causes;
+    causes.Begin(Cause::kFault);
     CauseSlowRequests();
-    fault_free.EndDisturbance(cluster_.now());
+    causes.End(Cause::kFault, cluster_.now());
     terms_ = cluster_.judge().terms_led();
   }
   load_.StartCleanup();
@@ -538,8 +538,8 @@ void Saturation::CheckSlowCatchUp() {
       std::min(time_of_values.ns / settings_.work_unit_ns, kHeavyUnitsMax);
   const Duration checkpoint_time{small_puts * kUnitsPerPut * settings_.work_unit_ns};
 
-  FaultFreePeriod& fault_free = follower.machine().world.fault_free;
-  fault_free.BeginDisturbance();
+  Causes& causes = follower.machine().world.causes;
+  causes.Begin(Cause::kFault);
   ChangeLinks(follower.id(), &Network::Cut);
   RunScript(leader,
             [&](LoadClient& client) { LogHeavyAndSmallPuts(client, heavy_units, small_puts); });
@@ -566,7 +566,7 @@ void Saturation::CheckSlowCatchUp() {
     }
   }
   AwaitRecovery();
-  fault_free.EndDisturbance(cluster_.now());
+  causes.End(Cause::kFault, cluster_.now());
   load_.StartCleanup();
   AwaitClients();
 }
@@ -620,8 +620,8 @@ void Saturation::CheckFullIndex() {
   if (settings_.spills_log != 2 && members_.size() >= 3) {
     // A follower loads its full index, and later replaces it with a snapshot while it serves reads.
     const NodeId absent = members_[members_.front() == leader ? 1 : 0];
-    FaultFreePeriod& fault_free = cluster_.node(leader).machine().world.fault_free;
-    fault_free.BeginDisturbance();
+    Causes& causes = cluster_.node(leader).machine().world.causes;
+    causes.Begin(Cause::kFault);
     cluster_.node(absent).Crash();
     cluster_.node(absent).Start();
     AwaitRecovery();
@@ -634,7 +634,7 @@ void Saturation::CheckFullIndex() {
            Seconds(settings_.memory_bytes) / settings_.snapshot_bytes_per_second);
     AwaitClients();
     AwaitRecovery();
-    fault_free.EndDisturbance(cluster_.now());
+    causes.End(Cause::kFault, cluster_.now());
   }
   RunScript(members_.front(),
             [this](LoadClient& client) { DeleteAndWriteAgain(client, settings_); });

@@ -76,7 +76,8 @@ absl::Status TruncateRedundantTails(const Connection& connection, std::uint64_t 
                             connection.QueryInteger("PRAGMA page_size"));
   LOCKSTEP_RETURN_IF_ERROR(wal->Truncate(WalSizeOf(frames, page_bytes)));
   LOCKSTEP_RETURN_IF_ERROR(wal->Sync());
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto replaced, PagesInWal(*wal, frames, page_bytes));
+  WalCursor cursor;
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto replaced, PagesInWal(*wal, frames, page_bytes, cursor));
   std::uint64_t pages = database->size_bytes() / page_bytes;
   while (pages > 1 && replaced.contains(pages)) {
     --pages;

@@ -170,7 +170,10 @@ bool CallPolicy::TryReceive(CallAccount& call, std::size_t bytes) {
   // Uploads wait for their turn instead.
   const bool exceeds_served = !call.is_stream && !is_tiny && !IsUpload(call.message_bytes) &&
                               usage_.serving_bytes > limits_.serving_bytes_max;
-  if (exceeds_served || (all != call.receiving_bytes && all + bytes > max && !is_guaranteed)) {
+  // So is the only upload of a connection, within half of that margin: others have many incomplete ones.
+  const bool is_only_upload = call.is_large && uploads_.size() == 1 && all + bytes <= max + max / 8;
+  if (exceeds_served ||
+      (all != call.receiving_bytes && all + bytes > max && !is_guaranteed && !is_only_upload)) {
     return false;
   }
   usage_.receiving_bytes += bytes;

@@ -271,8 +271,8 @@ class LatenessChecker : public Checker {
     const auto* const read = std::get_if<ReadResult>(&reply.result);
     if (read != nullptr && read->leases.size() == 1 && is_counting_ &&
         read->path != ReadPath::kLocal &&
-        context_.fault_free.HasLasted(RestTime(context_.settings) + (node.now() - counted_),
-                                      node.now())) {
+        context_.causes.IsFaultFree(RestTime(context_.settings) + (node.now() - counted_),
+                                    node.now())) {
       CheckRemainingTime(node, read->leases.front(), read->now);
     }
   }
@@ -320,7 +320,7 @@ class LatenessChecker : public Checker {
     const Duration rest = RestTime(context_.settings);
     const SimTime before = std::exchange(counted_, node.now());
     is_counting_ = false;
-    if (!context_.fault_free.HasLasted(rest + (node.now() - before), node.now()) ||
+    if (!context_.causes.IsFaultFree(rest + (node.now() - before), node.now()) ||
         before < elected_ + rest || !judge_.clocks().LeasesHold() ||
         !judge_.clocks().TimeGoesOn() || judge_.promises_are_void() ||
         judge_.HasSeenAlteredData() || !HasReference(node) || raft.is_transferring() ||

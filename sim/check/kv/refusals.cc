@@ -211,7 +211,7 @@ class RefusalChecker : public Checker {
             ? true  // checked at the forwarding member
         : reason == Reason::kHistoryLimit
             ? AddsData(command.value()) && HasHadLimit(credentials, kv::Limit::kBytes)
-        : reason == Reason::kOverloaded ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) &&
+        : reason == Reason::kOverloaded ? (HasHadBacklog(node) || arrival.uncommitted_bytes > 0) &&
                                               HoldsTooMuch(node, message.to, bytes)
                                         : LeaderHasReason(command.value(), reason, arrival);
     if (!is_justified) {

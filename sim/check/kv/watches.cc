@@ -64,7 +64,7 @@ class WatchChecker : public Checker {
       return;
     }
     if (!HasTinyWindow(node) &&
-        context_.fault_free.HasLasted(node.now() - compacted_at_, node.now()) && IsChecked(node)) {
+        context_.causes.IsFaultFree(node.now() - compacted_at_, node.now()) && IsChecked(node)) {
       state_.responses.CheckResumable(node.id(), state_.compacted, reference().store());
       if (reference().ModeAt(state_.applied) == kv::ClusterMode::kFenced) {
         state_.responses.CheckFenceEndsWatches(node.id());

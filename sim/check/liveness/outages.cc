@@ -30,20 +30,9 @@ class WarningChecker : public Checker {
     if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.number())) {
       return;
     }
-    // A forwarded command that was silently lost before the phase is logged at its timeout. That is seven election
-    // timeouts, plus clock drift and the interval of the check.
-    const Settings& settings = context_.settings;
-    const std::optional<SimTime> lost = node.machine().world.network.last_lost_forward();
-    const bool was_cut_off =
-        settings.reports_losses == 0 && lost && node.now() < *lost + timeout * 9;
-    const bool follows_faults =
-        node.now() < SimTime{} + Microseconds(settings.fault_phase_us) + timeout * 9;
-    // A lasting cut may end later than the other faults.
-    const bool may_time_out =
-        follows_faults ? settings.loss_permille + settings.mangle_permille > 0 || was_cut_off
-                       : was_cut_off && !liveness.Covers(*lost);
-    if (event == "slow-request" &&
-        (may_time_out || HasAction(context_.plan, ClientAction::kStalledClient))) {
+    // A write that was lost before the phase is logged at its timeout. That is seven election timeouts, plus clock
+    // drift and the interval of the check.
+    if (event == "slow-request" && node.IsTouchedBy(Cause::kLostWrite, timeout * 9)) {
       return;
     }
     if (event == "login-failed") {
@@ -53,6 +42,9 @@ class WarningChecker : public Checker {
     for (const server::Field& field : fields) {
       if (field.name() == "operation" && field.value() == "auth") {
         return;  // concurrent logins wait for each other's password hashes
+      }
+      if (field.name() == "client" && IsStalledClient(field.value())) {
+        return;
       }
       if (field.name() == "peer") {
         const SimNode* const peer = FindNode(context_.nodes, {std::stoull(field.value())});
@@ -72,6 +64,14 @@ class WarningChecker : public Checker {
   }
 
  private:
+  // Its own requests are slow, because it reads no response.
+  bool IsStalledClient(std::string_view address) const {
+    return std::ranges::any_of(context_.plan.operations, [address](const PlannedOperation& each) {
+      return each.action == ClientAction::kStalledClient &&
+             address.starts_with(absl::StrCat(HostOfClient(each.client), ":"));
+    });
+  }
+
   std::string warning_;  // reported later, because a destructor may have logged it
 };
 

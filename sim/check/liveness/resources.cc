@@ -206,7 +206,7 @@ class SizeChecker : public Checker {
     }
     const Duration rest = RestTime(context_.settings);
     const bool is_idle = node.now() >= state_.busy + rest &&
-                         context_.fault_free.HasLasted(rest, node.now()) &&
+                         context_.causes.IsFaultFree(rest, node.now()) &&
                          raft.leader() != NodeId() &&
                          applied >= std::max(state_.highest, judge_.canonical().last_index());
     // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
@@ -243,7 +243,7 @@ class SizeChecker : public Checker {
     const bool may_hold_forwards =
         raft.role() == Role::kLeader &&
         (node.now() <= state_.forwards_explained + raft.config().election_timeout ||
-         !context_.fault_free.HasLasted(node.now() - state_.forwards_explained, node.now()));
+         !context_.causes.IsFaultFree(node.now() - state_.forwards_explained, node.now()));
     CheckBound(node, "held forwarded commands", held_forwards,
                may_hold_forwards
                    ? std::max<std::uint64_t>(
@@ -361,7 +361,7 @@ class SizeChecker : public Checker {
     state_.renewals_checked = node.now();
     const Duration span = node.config().bounds.renewal_window * 2 + rest;
     const std::uint64_t recent =
-        context_.fault_free.HasLasted(span, node.now()) && RaftOf(node).leader() != NodeId()
+        context_.causes.IsFaultFree(span, node.now()) && RaftOf(node).leader() != NodeId()
             ? judge_.LeasesKeptAliveSince(node.now() + (Duration() - span))
             : renewals;
     if (std::exchange(state_.has_old_renewals, renewals > recent)) {

@@ -39,7 +39,10 @@ class BacklogChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode& node) override { state_ = {.last_step = RaftOf(node).now()}; }
+  void Started(const SimNode& node) override {
+    state_ = {.last_step = RaftOf(node).now()};
+    RecordCause(node);
+  }
 
   void StateStored(const SimNode&, const StateWork& work, const PartOutcome&) override {
     if (std::holds_alternative<Checkpoint>(work.write)) {
@@ -103,9 +106,23 @@ class BacklogChecker : public Checker {
     const bool withholds = raft.role() != Role::kLeader && HasBacklog(node, 2);
     state_.withholds_after = withholds ? std::optional(raft.durable_index()) : std::nullopt;
     state_.last_step = raft.now();
+    RecordCause(node);
   }
 
  private:
+  // Pacing begins at a sixteenth of the limit.
+  void RecordCause(const SimNode& node) {
+    const bool is_paced =
+        state_.in_flight && (node.has_foreign_identity() || judge_.promises_are_void() ||
+                             16 * judge_.canonical().BytesBetween(
+                                      *state_.in_flight, node.replica().machine().applied_index()) >
+                                 node.config().backlog_bytes_max);
+    if (std::exchange(is_paced_, is_paced) != is_paced) {
+      is_paced ? context_.causes.Begin(Cause::kBacklog, node.number())
+               : context_.causes.End(Cause::kBacklog, node.now(), node.number());
+    }
+  }
+
   bool HasBacklog(const SimNode& node, std::uint64_t times = 1) const {
     const Index applied = node.replica().machine().applied_index();
     return state_.in_flight && !node.has_foreign_identity() && !judge_.promises_are_void() &&
@@ -142,6 +159,7 @@ class BacklogChecker : public Checker {
   };
 
   State state_;
+  bool is_paced_ = false;
 };
 
 // A leader whose log stores nothing for disk_stall_timeout steps down, if the others have committed without it. Any
@@ -216,7 +234,7 @@ class StalledLogChecker : public Checker {
   void Responds(const SimNode& node, const Reply& reply) override {
     const auto* const refusal = std::get_if<Refusal>(&reply.result);
     if (met_stall_.erase(reply.id) == 0 && refusal != nullptr &&
-        refusal->reason == Reason::kDiskStalled && !MayReachBacklog()) {
+        refusal->reason == Reason::kDiskStalled && !HasHadBacklog(node)) {
       Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id,
                         " for a stalled disk, but its disk did not hold it back");
     }

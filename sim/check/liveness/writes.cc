@@ -123,7 +123,7 @@ class LostWriteChecker : public Checker {
 
   void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
-    if (std::exchange(has_jumped_, false)) {
+    if (std::exchange(has_jumped_, false) || (!writes_.empty() && HasHadBacklog(node))) {
       since_ = std::max(raft.now(), node.LocalTime());
     }
     if (writes_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
@@ -138,7 +138,10 @@ class LostWriteChecker : public Checker {
         continue;  // it may wait for the memory of responses that its own client never reads
       }
       const Duration waited = raft.now() - std::max({write.arrived, write.first_sent, since_});
-      if (waited > limit && HasAppliedLogOfLeader(node)) {
+      // Before it forwards a write, it may confirm the permission with the leader.
+      const bool may_await_leader = write.unsent.size() > 0 && reference().auth().is_enabled &&
+                                    node.IsTouchedBy(Cause::kFault, limit);
+      if (waited > limit && !may_await_leader && HasAppliedLogOfLeader(node)) {
         Fail("progress", node, "has held write ", id, " for ", waited.ns / 1'000'000,
              " ms, although it has applied all entries of its leader");
       }
@@ -237,11 +240,7 @@ class KnownOutcomeChecker : public Checker {
 void Checkers::AddWriteCheckers() {
   AddToEach<WriteTimeoutChecker>();
   AddToEach<KnownOutcomeChecker>();
-  // In other plans, a follower may hold a write behind its checkpoint, or while it confirms a permission.
-  if (context_.settings.backlog_bytes_max >= Settings().backlog_bytes_max &&
-      context_.settings.auth == 0) {
-    AddToEach<LostWriteChecker>();
-  }
+  AddToEach<LostWriteChecker>();
   AddToEach<DeposedWriteChecker>();
 }
 

@@ -311,10 +311,8 @@ class ElectionTimerChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const Instant now = std::max(raft.now(), node.LocalTime());
     state_.stored = last;
-    // A slow sync gives the election more time.
     if (now >= state_.busy_since + raft.config().heartbeat_interval) {
-      state_.due = std::max(
-          state_.due, now + raft.config().election_timeout * 2 + raft.config().disk_stall_timeout);
+      AllowForSlowSync(raft, now);
     }
   }
 
@@ -329,8 +327,12 @@ class ElectionTimerChecker : public Checker {
         HasEvent(effects, Kind::kBecamePreCandidate) || HasEvent(effects, Kind::kBecameCandidate)) {
       state_.due = std::max(state_.due, raft.now() + raft.config().election_timeout * 2);
     }
+    // A follower with a backlog treats its writes as not stored yet, which is like a slow sync.
+    if (HasHadBacklog(node)) {
+      AllowForSlowSync(raft, raft.now());
+    }
     // After a pause, a replica with more work asks to be called a nanosecond from now.
-    if (raft.role() != Role::kLeader && !raft.expelled() && !MayReachBacklog() &&
+    if (raft.role() != Role::kLeader && !raft.expelled() &&
         effects.deadline > std::max(state_.due, raft.now() + Duration{1})) {
       Fail("campaigning", node, "postponed its election in term ", raft.current_term(), " to ",
            (effects.deadline - state_.due).ns / 1000,
@@ -340,6 +342,11 @@ class ElectionTimerChecker : public Checker {
   }
 
  private:
+  void AllowForSlowSync(const raft::Node& raft, Instant now) {
+    state_.due = std::max(
+        state_.due, now + raft.config().election_timeout * 2 + raft.config().disk_stall_timeout);
+  }
+
   struct State {
     bool restarts = true;  // this step may restart the timer
     Instant due;           // the deadline for the campaign
@@ -367,7 +374,7 @@ class SilentLeaderChecker : public Checker {
   void TimerHandled(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.role() == Role::kFollower && raft.leader() != NodeId() && !raft.expelled() &&
-        !MayReachBacklog() && raft.now() > since_ + raft.config().election_timeout * 3) {
+        !HasHadBacklog(node) && raft.now() > since_ + raft.config().election_timeout * 3) {
       Fail("campaigning", node, "still follows node ", raft.leader(),
            ", but has not heard from it for three election timeouts");
     }

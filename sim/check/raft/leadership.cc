@@ -106,7 +106,7 @@ class TransferChecker : public Checker {
         began_ = RaftOf(node).now();
         const raft::Member* const target = RaftOf(node).membership().membership.Find(event.peer);
         if (!has_cause_ && (target == nullptr || target->priority == 0) &&
-            !(MayReachBacklog() && HasEvent(effects, raft::Event::Kind::kCheckpointStalled))) {
+            !(HasHadBacklog(node) && HasEvent(effects, raft::Event::Kind::kCheckpointStalled))) {
           Fail("leadership-transfer", node, "began to transfer leadership without a cause");
         }
       } else if (event.kind == raft::Event::Kind::kTransferEnded) {

@@ -110,7 +110,7 @@ class SpaceChecker : public Checker {
     const bool is_falsely_full = progress != nullptr && progress->short_of_space() &&
                                  follower != nullptr && follower->disk().room() == Disk::kPlenty;
     SimTime& since = state_.falsely_full.try_emplace(message.from, node.now()).first->second;
-    since = is_falsely_full && context_.fault_free.HasLasted(node.now() - since, node.now())
+    since = is_falsely_full && context_.causes.IsFaultFree(node.now() - since, node.now())
                 ? since
                 : node.now();
     if (node.now() > since + node.config().raft.election_timeout * 10 &&

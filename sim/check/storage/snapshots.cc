@@ -13,8 +13,8 @@
 namespace lockstep::sim {
 namespace {
 
-bool LimitsDiskSpace(const Plan& plan) {
-  return HasFault(plan, FaultKind::kDiskFull) || HasFault(plan, FaultKind::kDiskShort);
+bool HasLackedSpace(const SimNode* node) {
+  return node != nullptr && node->IsTouchedBy(Cause::kNoSpace, node->now() - SimTime());
 }
 
 bool IsRejection(const raft::InstallSnapshotReply* reply) {
@@ -136,7 +136,7 @@ class SnapshotReceiverChecker : public Checker {
   void Loaded(const SimNode& node, const StoredState&) override {
     // A start on a full disk discards the chunks, even if it fails afterwards.
     const bool may_have_discarded =
-        LimitsDiskSpace(context_.plan) && node.disk().counters().injected_errors > errors_;
+        HasLackedSpace(&node) && node.disk().counters().injected_errors > errors_;
     end_ = node.disk().may_have_lost_transactions() || may_have_discarded ? 0 : end_;
   }
   void DiskEmptied(const SimNode&) override { end_ = 0; }
@@ -210,7 +210,8 @@ class CompactionChecker : public Checker {
     if (chunk != nullptr || append->success) {
       follower.match = std::max(follower.match, chunk != nullptr ? chunk->match : append->match);
     }
-    if (IsRejection(chunk) && (LimitsDiskSpace(context_.plan) || judge_.HasSeenAlteredData())) {
+    if (IsRejection(chunk) &&
+        (HasLackedSpace(FindNode(context_.nodes, message.from)) || judge_.HasSeenAlteredData())) {
       rejected_.insert(chunk->last_included.index);
     }
     if (MustAccept(node, message)) {

@@ -228,9 +228,8 @@ class DoctorCheck {
              Find({finding.node})->replica().machine().applied_index() < committed_;
     }
     if (kind == &findings::kSlowDisk || kind == &findings::kDiskStalled) {
-      return !user_.world.plan.faults.empty() ||
-             Microseconds(2 * settings.disk_min_us + settings.disk_spread_us +
-                          settings.disk_stall_us) >= server::kSlowLogSync / 2;
+      const SimNode& node = *Find({finding.node});
+      return node.IsTouchedBy(Cause::kDelay, node.now() - SimTime());
     }
     if (kind == &findings::kDiskFilling || kind == &findings::kQuotaFilling ||
         kind == &findings::kMemoryFilling || kind == &findings::kNoSpace) {

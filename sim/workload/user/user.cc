@@ -250,8 +250,11 @@ void User::RunTask(const std::function<void()>& body) const {
 }
 
 bool User::MayLackSpace() const {
-  return settings().data_bytes_max != 0 || HasFault(world.plan, FaultKind::kDiskFull) ||
-         HasFault(world.plan, FaultKind::kDiskShort) || HasAction(world.plan, ClientAction::kAlarm);
+  const auto has_lacked_space = [](const std::unique_ptr<SimNode>& each) {
+    return each->IsTouchedBy(Cause::kNoSpace, each->now() - SimTime());
+  };
+  return settings().data_bytes_max != 0 || std::ranges::any_of(world.nodes, has_lacked_space) ||
+         HasAction(world.plan, ClientAction::kAlarm);
 }
 
 bool User::MayHaveTooManySnapshots() const {

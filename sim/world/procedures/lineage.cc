@@ -142,8 +142,8 @@ void Lineage::CheckNewRevision(Member& member, Revision revision) {
   if (has_two_writers && has_closed_ports(cluster)) {
     // etcd lets a lease expire if a fault keeps the replay from renewing it.
     const Duration closed_for = cluster.now() - closed_at_.at(cluster.number());
-    if (!may_have_diverged_ && cluster.fault_free().HasLasted(closed_for / 2, cluster.now()) &&
-        partner->fault_free().HasLasted(closed_for / 2, cluster.now())) {
+    if (!may_have_diverged_ && cluster.causes().IsFaultFree(closed_for / 2, cluster.now()) &&
+        partner->causes().IsFaultFree(closed_for / 2, cluster.now())) {
       throw Violation("one-history",
                       Sentence("the replay has made another revision ", revision, " than cluster ",
                                partner->number()),

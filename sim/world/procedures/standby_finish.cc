@@ -217,8 +217,8 @@ void StandbyProcedure::HoldLease(std::size_t site) {
     const auto& expiries = ModelAt(1 - site).expiries();
     if (std::ranges::any_of(
             expiries, [](const Reference::Expiry& each) { return each.id.value == kLease; }) &&
-        ClusterAt(site).fault_free().HasLasted(sent - began, sent) &&
-        ClusterAt(1 - site).fault_free().HasLasted(sent - began, sent)) {
+        ClusterAt(site).causes().IsFaultFree(sent - began, sent) &&
+        ClusterAt(1 - site).causes().IsFaultFree(sent - began, sent)) {
       Administrator::Fail("standby", "a lease has expired in cluster ", other.number(),
                           ", but cluster ", ClusterAt(site).number(), " still renews it");
     }

@@ -36,6 +36,12 @@ TEST_F(MaintenanceScheduleTest, PausesBetweenPassesButNotWithinOne) {
   EXPECT_EQ(schedule_.deadline(), At(201));
 }
 
+TEST_F(MaintenanceScheduleTest, ScrubsLessWhileAMemberCatchesUp) {
+  EXPECT_EQ(schedule_.BeginStep(At(1), /*is_catching_up=*/true).value().scrub_bytes, 128U << 10);
+  schedule_.EndStep({}, At(1));
+  EXPECT_EQ(Step({}).scrub_bytes, 1U << 20);
+}
+
 TEST_F(MaintenanceScheduleTest, ZeroIntervalScrubsContinuously) {
   schedule_ = MaintenanceSchedule({.scrub_interval = {}}, 0, At(0));
   Step(kNothingLeft);

@@ -159,9 +159,9 @@ class SimulatedCallTest : public ProcessTest {
   }
 
   ProbeCounts probes_;
-  FaultFreePeriod fault_free_;
+  Causes causes_;
   Trace trace_;
-  Network network_{{}, 1, 1, Random(2), scheduler_, probes_, fault_free_};
+  Network network_{{}, 1, 1, Random(2), scheduler_, probes_, causes_};
   RpcNetwork calls_{scheduler_, network_, trace_, Random(3), Seconds(1)};
   RpcPort port_{
       calls_,

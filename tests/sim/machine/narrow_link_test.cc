@@ -38,7 +38,7 @@ class NarrowLinkTest : public testing::Test {
                     .bytes_per_second = 100'000,
                     .queue_bytes = queue_bytes,
                     .reports_losses = true},
-                   2, 1, Random(1), scheduler_, probes_, fault_free_);
+                   2, 1, Random(1), scheduler_, probes_, causes_);
   }
 
   // Runs all events. Returns the numbers of delivered messages and of loss notifications.
@@ -58,7 +58,7 @@ class NarrowLinkTest : public testing::Test {
 
   Scheduler scheduler_;
   ProbeCounts probes_;
-  FaultFreePeriod fault_free_;
+  Causes causes_;
 };
 
 TEST_F(NarrowLinkTest, DelayIsProportionalToSize) {

@@ -21,7 +21,7 @@ raft::Message Heartbeat(NodeId from, NodeId to, std::uint64_t round) {
 class NetworkTest : public testing::Test {
  protected:
   Network Make(const NetworkSettings& settings) {
-    return Network(settings, 3, 1, Random(1), scheduler_, probes_, fault_free_);
+    return Network(settings, 3, 1, Random(1), scheduler_, probes_, causes_);
   }
 
   void SendMany(Network& network, NodeId from, NodeId to, std::uint64_t count) {
@@ -44,7 +44,7 @@ class NetworkTest : public testing::Test {
 
   Scheduler scheduler_;
   ProbeCounts probes_;
-  FaultFreePeriod fault_free_;
+  Causes causes_;
 };
 
 TEST_F(NetworkTest, AGoodNetworkDeliversEachMessageOnceWithinItsDelay) {

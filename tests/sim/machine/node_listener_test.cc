@@ -73,8 +73,8 @@ class NodeListenerTest : public testing::Test {
   Scheduler scheduler_;
   Trace trace_;
   ProbeCounts probes_;
-  FaultFreePeriod fault_free_;
-  Network network_{NetworkSettingsOf(settings_), 1, 1, Random(1), scheduler_, probes_, fault_free_};
+  Causes causes_;
+  Network network_{NetworkSettingsOf(settings_), 1, 1, Random(1), scheduler_, probes_, causes_};
   CallbackRecorder recorder_;
   int responses_ = 0;
   RpcNetwork calls_{scheduler_, network_, trace_, Random(2), Seconds(1)};
@@ -82,7 +82,7 @@ class NodeListenerTest : public testing::Test {
                 settings_,
                 ClockError(),
                 Random(1),
-                MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
+                MachineContext{scheduler_, network_, trace_, probes_, causes_, calls_},
                 {&recorder_}};
 };
 
