@@ -485,7 +485,10 @@ IoResult FileHandle::Read(std::uint64_t offset, std::size_t size, char* to, std:
     if (decision.wrong_bit.has_value() && read > 0) [[unlikely]] {
       const std::uint64_t bit = *decision.wrong_bit % (8 * read);
       to[bit / 8] = static_cast<char>(to[bit / 8] ^ 1 << bit % 8);
-      disk_.MarkRotten(name_);
+      // A file without a name is no part of the stored data.
+      if (disk_.Exists(name_)) {
+        disk_.MarkRotten(name_);
+      }
     }
     disk_.counters_.bytes_read += read;
   }

@@ -124,7 +124,7 @@ void Load::EndFault() {
   has_fault_ = false;
   Start([this] {
     for (Visitor& resident : residents_) {
-      for (auto* const stream : {&resident.watches, &resident.keep_alives}) {
+      for (auto* const stream : {&resident.watches, &resident.keep_alives, &resident.observer}) {
         while (*stream != nullptr && (*stream)->Read(process_.Now())) {
         }
         if (*stream != nullptr && (*stream)->status()) {

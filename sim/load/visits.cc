@@ -100,15 +100,17 @@ class OneVisit {
   }
 
   void Election() {
-    v3electionpb::LeaderRequest observe;
-    observe.set_name(key_);
-    const auto observer = client_.Open(methods::kObserve.path, observe);
+    if (visitor_.observer == nullptr || visitor_.observer->status().has_value()) {
+      v3electionpb::LeaderRequest observe;
+      observe.set_name(visitor_.election = key_);
+      visitor_.observer = client_.Open(methods::kObserve.path, observe);
+    }
     v3electionpb::CampaignRequest request;
-    request.set_name(key_);
+    request.set_name(visitor_.election);
     request.set_lease(Grant());
     client_.Call(methods::kCampaign.path, request);
     v3electionpb::LeaderResponse leader;
-    client_.Read(*observer, &leader);
+    client_.Read(*visitor_.observer, &leader);
     Revoke(request.lease());
   }
 

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 
 #include "net/transport.h"
 #include "sim/load/load_client.h"
@@ -17,6 +18,8 @@ struct Visitor {
   LoadClient client;
   std::unique_ptr<net::CallStream> watches = nullptr;
   std::unique_ptr<net::CallStream> keep_alives = nullptr;
+  std::unique_ptr<net::CallStream> observer = nullptr;
+  std::string election = {};  // the one that it observes
 };
 
 inline constexpr std::size_t kVisitKinds = 10;

@@ -17,6 +17,7 @@
 #include "sim/machine/node.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/server_settings.h"
+#include "storage/log/spill_store.h"
 
 namespace lockstep::sim {
 
@@ -207,6 +208,12 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   }
   refusals_ = 0;
   world_.causes.Record(Cause::kFault, now());
+  if (settings_.spill_rots != 0 && now() < SimTime() + Microseconds(settings_.fault_phase_us)) {
+    disk().Arm({.kinds = {OperationKind::kRead},
+                .for_ever = true,
+                .wrong_bit = restart_count(),
+                .file = storage::kSpillSuffix});
+  }
   server::Settings running = server;
   running.core = config_;
   machine_.Serve(running, *std::move(replica), std::move(store),

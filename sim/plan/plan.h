@@ -74,6 +74,7 @@ struct Settings {
   std::int64_t snapshot_kept_us = 60'000'000;
   std::int64_t snapshot_log_bytes_max = kCoreDefaults.raft.snapshot_log_bytes_max;
   std::int64_t spills_log = 0;  // 1: for live followers; 2: also for silent ones
+  std::int64_t spill_rots = 0;
   std::int64_t checkpoint_entries = kCoreDefaults.checkpoint_entries;
   std::int64_t checkpoint_bytes = kCoreDefaults.checkpoint_bytes;
   std::int64_t pending_requests_max = kCoreDefaults.limits.pending_requests_max;

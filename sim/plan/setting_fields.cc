@@ -70,6 +70,8 @@ const std::vector<SettingField>& SettingFields() {
        "1: a leader keeps the entries on disk that a live follower needs. 2: also those that a "
        "silent one needs.",
        &Settings::spills_log, 0, 2},
+      {"spill_rots", "1: during the faults, each read of those entries has a flipped bit.",
+       &Settings::spill_rots, 0, 1},
       {"checkpoint_entries", "Entries between checkpoints.", &Settings::checkpoint_entries, 1,
        kMany, &Set<&C::checkpoint_entries>},
       {"checkpoint_bytes", "Bytes between checkpoints.", &Settings::checkpoint_bytes, 1, kMany,

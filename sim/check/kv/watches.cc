@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -136,9 +137,32 @@ class WaiterChecker : public Checker {
   }
 };
 
+// A call such as Lock or Observe is one request, so it holds one watch however long it lasts.
+class WaiterWatchChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Stops(const SimNode&, bool) override { watching_.clear(); }
+  void WatchStreamCloses(const SimNode&, WatchStreamId stream) override { watching_.erase(stream); }
+
+  void WatchArrives(const SimNode& node, WatchStreamId stream,
+                    const WatchRequest& request) override {
+    const auto* const create = std::get_if<CreateWatch>(&request);
+    if (std::holds_alternative<CancelWatch>(request)) {
+      watching_.erase(stream);
+    } else if (create != nullptr && create->is_for_waiter && !watching_.insert(stream).second) {
+      Fail("resource-bounds", node, "has a second watch for the waiting call of stream ", stream);
+    }
+  }
+
+ private:
+  std::set<WatchStreamId> watching_;
+};
+
 }  // namespace
 
 void Checkers::AddWatchCheckers() {
+  AddToEach<WaiterWatchChecker>();
   AddToEach<WatchChecker>();
   AddToAll<WaiterChecker>();
 }

@@ -170,6 +170,72 @@ class LostWriteChecker : public Checker {
   Instant since_;  // the last reason to forward a write again
 };
 
+// A keep-alive or its response may be lost without notice. A follower that hears from its leader must not wait long.
+class LostKeepAliveChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override {
+    calls_.clear();
+    sent_.clear();
+  }
+  void ClockChanged(const SimNode&) override { sent_.clear(); }
+  void LossReported(const SimNode&, NodeId) override { sent_.clear(); }
+  void ConnectionRefused(const SimNode&, NodeId) override { sent_.clear(); }
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (const auto* const renew = std::get_if<kv::RenewLease>(&request.body)) {
+      calls_[request.id] = renew->lease;
+    }
+  }
+  void Responds(const SimNode&, const Reply& reply) override {
+    if (const auto call = calls_.extract(reply.id)) {
+      sent_.erase(call.mapped());
+    }
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    const auto* const forward = std::get_if<raft::Forward>(&message.body);
+    const std::optional<kv::Command> command =
+        forward == nullptr || forward->query || calls_.empty()
+            ? std::nullopt
+            : kv::DecodeCommand(forward->command.view());
+    if (const auto* const renew = command ? std::get_if<kv::RenewLease>(&*command) : nullptr) {
+      sent_[renew->lease] = RaftOf(node).now();
+    }
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    has_heard_leader_ |= message.from == RaftOf(node).leader();
+  }
+
+  void StepDone(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    const std::pair leader(raft.current_term(), raft.leader());
+    if (std::exchange(leader_, leader) != leader) {
+      sent_.clear();
+    }
+    if (!std::exchange(has_heard_leader_, false) || sent_.empty()) {
+      return;
+    }
+    const Duration limit = raft.config().retransmit_timeout * 2 + raft.config().election_timeout;
+    for (const auto& [id, lease] : calls_) {
+      if (const auto sent = sent_.find(lease);
+          sent != sent_.end() && raft.now() > sent->second + limit) {
+        Fail("progress", node, "has held keep-alive ", id, " for ",
+             (raft.now() - sent->second).ns / 1'000'000,
+             " ms without sending it again, although it hears from its leader");
+      }
+    }
+  }
+
+ private:
+  std::map<RequestId, LeaseId> calls_;
+  std::map<LeaseId, Instant> sent_;  // the last time, to this leader
+  std::pair<Term, NodeId> leader_;
+  bool has_heard_leader_ = false;
+};
+
 // A write that a leader has appended completes once that node has applied an entry of a later term: the write is then
 // applied, or can never be committed.
 class DeposedWriteChecker : public Checker {
@@ -241,6 +307,7 @@ void Checkers::AddWriteCheckers() {
   AddToEach<WriteTimeoutChecker>();
   AddToEach<KnownOutcomeChecker>();
   AddToEach<LostWriteChecker>();
+  AddToEach<LostKeepAliveChecker>();
   AddToEach<DeposedWriteChecker>();
 }
 

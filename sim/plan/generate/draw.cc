@@ -484,6 +484,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
   } else if (!plan.is_benchmark) {
     AddCounters(parent.Child(kApplication), plan);
     KeepMinorityFaulty(parent.Child(kFaultyMinority), plan);
+    plan.settings.spill_rots = parent.Child(kSpilledLog).Child(0).Chance(1, 4) ? 1 : 0;
   }
   return Finalized(std::move(static_cast<Plan&>(plan)));
 }

@@ -55,7 +55,12 @@ void UseGuardedLease(User& user, ApiClient& client) {
 
 // A watch must not deliver a change that was made after its permission was revoked.
 void WatchGuardedKeys(User& user, ApiClient& client) {
-  const kv::KeyRange keys{user.DrawKey(), DrawOneOf(user, {"", "", "p4", "q"})};
+  kv::KeyRange keys{user.DrawKey()};
+  // An empty range is refused for another reason.
+  if (std::string end = DrawRangeEnd(user, keys.key);
+      !user.OneIn(3) && (end == kv::kNoEnd || end > keys.key)) {
+    keys.end = std::move(end);
+  }
   const Needs needs = {{Need::kRead, keys}};
   pb::WatchRequest request;
   request.mutable_create_request()->set_key(keys.key);

@@ -1,6 +1,8 @@
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/election.pb.h"
@@ -236,6 +238,26 @@ void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
   ApiClient(user).Call<v3electionpb::ProclaimResponse>(methods::kProclaim.path, request);
 }
 
+// A member applies these together, so its observers get them in one batch.
+void ProclaimConcurrently(User& user, const v3electionpb::LeaderKey& leader) {
+  v3electionpb::ProclaimRequest request;
+  *request.mutable_leader() = leader;
+  ApiClient client(user);
+  const NodeId member = user.DrawMember();
+  std::vector<std::unique_ptr<net::CallStream>> calls;
+  for (std::int64_t left = user.random.Between(2, 5); left > 0; --left) {
+    request.set_value(user.UniqueValue());
+    calls.push_back(client.Open(member, methods::kProclaim.path));
+    calls.back()->Write(request.SerializeAsString());
+    calls.back()->CloseWrites();
+  }
+  const Instant end = user.process.Now() + user.election_timeout() * 4;
+  v3electionpb::ProclaimResponse response;
+  for (const std::unique_ptr<net::CallStream>& call : calls) {
+    User::Read(*call, end, &response);
+  }
+}
+
 bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyValue& key,
                  std::int64_t revision) {
   const std::optional<kv::KeyValue> first =
@@ -324,7 +346,7 @@ void Campaign(User& user) {
                    leader.lease() == key.lease() && key.value() == request.value(),
                kElectionProperty, waiter.start(), "the key is " + ToText(key), response);
   for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
-    Proclaim(user, leader);
+    user.OneIn(2) ? Proclaim(user, leader) : ProclaimConcurrently(user, leader);
   }
   if (Hold(user)) {
     v3electionpb::ResignRequest resign;
@@ -355,6 +377,14 @@ void ObserveElection(User& user) {
                              std::pair(key.create_revision(), key.mod_revision());
     user.Require(was_elected && is_in_order, kElectionProperty, start,
                  "after " + ToText(last) + " an observer gets", response);
+    // An observer whose watch is compacted, or falls behind a small window, continues at the current value.
+    const bool may_skip = std::cmp_greater(user.store().compacted().value, last.mod_revision()) ||
+                          user.node(start.member).config().watch_limits.unread_bytes_max <
+                              WatchLimits().unread_bytes_max;
+    user.Require(key.create_revision() != last.create_revision() || key.key() != last.key() ||
+                     key.version() <= last.version() + 1 || may_skip,
+                 kElectionProperty, start,
+                 "an observer has missed the value after " + ToText(last) + " in", response);
     user.world.probes.Count(Probe::kElectionObserved);
   }
   if (const std::optional<net::CallStatus>& status = stream->status()) {

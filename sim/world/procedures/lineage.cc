@@ -29,6 +29,21 @@ std::map<std::string, std::optional<kv::KeyValue>> MeaningOf(Revision revision,
   return meaning;
 }
 
+// A replay must not publish what needs credentials where it was written.
+void CheckStaysProtected(Revision revision, const Reference& from, const Reference& to) {
+  const auto is_enabled = [](const auto& each) { return each.second.is_enabled; };
+  const auto& history = from.auth_history();
+  const auto enabled = std::find_if_not(history.rbegin(), history.rend(), is_enabled).base();
+  if (enabled != history.end() &&
+      from.RevisionAt(std::max(enabled->first, from.base())) < revision &&
+      std::ranges::none_of(to.auth_history(), is_enabled)) {
+    throw Violation("permissions",
+                    Sentence("the replay has copied revision ", revision,
+                             ", which needs credentials, to an etcd without authentication"),
+                    {RevisionEvidence(revision)});
+  }
+}
+
 }  // namespace
 
 bool HaveSameUsers(const ModelAuth& one, const ModelAuth& other) {
@@ -120,6 +135,7 @@ void Lineage::CheckRevision(Member& member, Revision revision, Index index) {
                                        : meaning == theirs)) {
       if (has_closed_ports(cluster) && mode == ClusterMode::kActive) {
         member.cluster->probes().Count(Probe::kRevisionReplayed);
+        CheckStaysProtected(revision, ModelOf(*other.cluster), ModelOf(cluster));
       }
       return;
     }

@@ -25,6 +25,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
+#include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
 #include "server/node/rpc/method_table.h"
@@ -346,17 +347,28 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
 
   // Starts copies of volumes, as when volume snapshots are restored into another namespace.
   bool StartCopies(const Subset& copies) {
-    // With auto-move, an intact copy of a stopped member is indistinguishable from a moved member.
+    // With auto-move, an intact image of a stopped member's volume is indistinguishable from a moved member. Files that
+    // were copied one by one are not.
     const bool stops_all = random_.Chance(1, 2);
-    const bool are_corrupt = stops_all && Flags(0).auto_move;
-    Note("start ", are_corrupt ? "corrupt " : "", "copies of {", absl::StrJoin(copies, " "), "}",
-         stops_all ? " while all are down" : "", " and restart each");
+    const bool copies_files = random_.Child(1).Chance(2, 3);
+    const bool are_corrupt = stops_all && Flags(0).auto_move && !copies_files;
+    Note("start ", are_corrupt ? "corrupt " : "", copies_files ? "copies" : "images", " of {",
+         absl::StrJoin(copies, " "), "}", stops_all ? " while all are down" : "",
+         " and restart each");
     const Subset stopped = stops_all ? AllBut({}) : Subset();
     Kill(stopped);
     for (const std::size_t i : copies) {
       SimNode& copy = *copies_.emplace_back(&Node(i, 1));
       copy.SetForeignIdentity(true);
       copy.disk().RevertTo(*saved_[i]);
+      if (copies_files) {
+        server::FileSystem& files = copy.machine().files;
+        const auto path = std::filesystem::path(kDataDirectory) / server::kMemberFileName;
+        if (const absl::StatusOr<std::string> content = server::ReadFile(files, path);
+            content.ok()) {
+          Check(server::ReplaceFile(files, path, *content));
+        }
+      }
       if (are_corrupt) {
         CorruptLog(copy);
       }
@@ -393,6 +405,11 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     const bool knows_survivor =
         static_cast<std::size_t>(std::distance(lost.begin(), lost.lower_bound(known))) < known;
     const bool may_bootstrap = !has_backups_ && (others_are_down || !knows_survivor);
+    // They may create files, but a cluster needs a response from each member that the flags list.
+    const bool lists_survivor =
+        std::cmp_less(std::distance(lost.begin(), lost.lower_bound(std::min(listed_, size_))),
+                      std::min(listed_, size_));
+    const bool may_serve = may_bootstrap && !lists_survivor;
     if (!uses_chart_ || may_bootstrap || !LeavesQuorum(lost)) {
       for (const std::size_t i : lost) {
         LeaveModel(Node(i));
@@ -403,7 +420,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
         // The other nodes return during the bootstrap.
         RunFor(Milliseconds(random_.Between(0, 3000)));
       } else {
-        Observe(lost, may_bootstrap);
+        Observe(lost, may_serve);
       }
       Restart(AllBut(lost));
     }
@@ -417,7 +434,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     if (uses_chart_ && !may_bootstrap && LeavesQuorum(lost)) {
       return AwaitRebuilt(lost);
     }
-    Observe(lost, may_bootstrap);
+    Observe(lost, may_serve);
     for (const std::size_t i : lost) {
       if (!uses_chart_ && !may_bootstrap && Node(i).disk().Exists(kVolumeState)) {
         Fail(kOneClusterServes, "machine ", i,

@@ -127,7 +127,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.nodes = 5;
     expected.spares = 0;
     expected.repair = 0;
-    expected.spills_log = 0;
+    expected.spills_log = expected.spill_rots = 0;
     expected.bootstrap = kBootstrapStatic;
     expected.member_api_etcd_permille = 0;
     expected.node_tasks = 0;
