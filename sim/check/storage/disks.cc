@@ -291,9 +291,12 @@ class LogFileChecker : public Checker {
     highest_ = std::max(highest_, save.last);
     saves_.push_back(save);
     needed_ += save.blocks;
-    // An erasure copies the live entries before it frees their batches.
+    // An erasure copies the live entries before it frees their batches. The copy is one batch, and is freed as a whole.
     const bool is_copied = std::ranges::any_of(writes, &raft::Write::erases_dropped);
     peak_ = std::max(peak_, needed_ * (is_copied ? 2 : 1));
+    if (is_copied) {
+      saves_ = {{needed_, std::ranges::max(saves_, {}, &Save::last).last}};
+    }
   }
 
   void LogStored(const SimNode& node, WriteId) override {

@@ -210,6 +210,8 @@ void DrawStandby(Random random, Draft& plan) {
   settings.node_tasks = 1;
   settings.auth = Pick(random, {0, 1});
   settings.etcd_release = Pick(random, {kNoEtcd, kNoEtcd, kNoEtcd, kEtcd3516, kEtcd3536, kEtcd371});
+  // This release differs from the next one only if it has authentication.
+  settings.auth = settings.etcd_release == kEtcd3516 ? 1 : settings.auth;
   settings.remote_watch_delay_us = random.Chance(1, 2) ? random.Between(1, 250'000) : 0;
   settings.fault_phase_us = StandbySteps(random.Child(0), plan).Add();
   AddLines(1, settings, random.Child(1), plan);

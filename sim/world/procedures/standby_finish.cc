@@ -76,6 +76,11 @@ void StandbyProcedure::Complete() {
     CheckClientsCanMove(writer);
   }
   admin_.Await(Seconds(30), [this] { return admin_.environment().task_count() == 1; });
+  // Few lines of a plan come after a takeover. An alarm that lifts etcd's fence may come at any later time.
+  if (has_etcd() && writer == 1 && sites_[0].closures == 0 && random_.Chance(1, 2)) {
+    RaiseAndClearAlarm();
+    Require("the fence must be raised again after another alarm", [this] { return Advance(); });
+  }
   while (sites_.at(writer).closures > 0) {
     SetPortsClosed(writer, false);
   }
@@ -98,7 +103,8 @@ void StandbyProcedure::RepeatLastLink() {
   const bool is_empty = !lineage_.is_linked() && !ClusterAt(site).is_open();
   const bool is_allowed =
       last_link_->kind == FaultKind::kStandbyReplay
-          ? sites_[0].closures > 0 && lineage_.is_linked() && Lineage::IsWritable(ClusterAt(1))
+          ? sites_[0].closures > 0 && lineage_.is_linked() && Lineage::IsWritable(ClusterAt(1)) &&
+                (ModelAt(0).auth().is_enabled || !ModelAt(1).auth().is_enabled)
           : (is_fenced || is_empty) && Lineage::IsWritable(ClusterAt(1 - site)) &&
                 sites_.at(1 - site).closures == 0;
   if (is_allowed) {
