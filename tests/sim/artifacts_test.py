@@ -70,7 +70,7 @@ def test_run_stops_at_an_event_and_continues(build_dir, sim, plan):
 def test_trace_of_one_request_omits_other_requests(sim, plan):
     Path(plan).write_text('lockstep-plan 1\nop 2 client=0 put keys=0\nop 3 client=1 put keys=1\n')
     request = next(event for event in events_of(sim, plan) if event['kind'] == 'request' and event['client'] == 1)
-    lines = sim('run', '--plan', plan, '--trace-request', str(request['number'])).splitlines()
+    lines = sim('run', '--plan', plan, '--trace-request', str(request['request'])).splitlines()
     trace = [line for line in lines if re.match(r'\d+\.\d{6}  ', line)]
     assert trace[0].endswith(request['text']) and trace[-1].split()[1] == 'c1'
     assert any(line.split()[1].startswith('n') for line in trace)

@@ -80,6 +80,7 @@ class StandbyProcedure {
   std::size_t steps_done_ = 0;
   bool is_finishing_ = false;
   bool is_complete_ = false;
+  int unsafe_attempts_ = 0;    // switchovers from an etcd that must not be fenced
   bool was_promoted_ = false;  // or that was requested
   bool has_replayed_ = false;  // likewise
   std::optional<Fault>

@@ -77,7 +77,7 @@ void StandbyProcedure::Complete() {
   }
   admin_.Await(Seconds(30), [this] { return admin_.environment().task_count() == 1; });
   // Few lines of a plan come after a takeover. An alarm that lifts etcd's fence may come at any later time.
-  if (has_etcd() && writer == 1 && sites_[0].closures == 0 && random_.Chance(1, 2)) {
+  if (has_etcd() && writer == 1 && sites_[0].closures == 0) {
     RaiseAndClearAlarm();
     Require("the fence must be raised again after another alarm", [this] { return Advance(); });
   }
@@ -114,6 +114,7 @@ void StandbyProcedure::RepeatLastLink() {
 }
 
 bool StandbyProcedure::Advance() {
+  constexpr int kUnsafeAttempts = 8;
   for (std::size_t site = has_etcd() ? 1 : 0; site < sites_.size(); ++site) {
     const Status status = Command(site, "Status", v1::StandbyStatusRequest());
     if (!status.ok()) {
@@ -131,6 +132,11 @@ bool StandbyProcedure::Advance() {
       return false;
     }
     if (Run(FaultKind::kStandbySwitchover, site).ok() || FindObstacle(site) == nullptr) {
+      return false;
+    }
+    // A standby that is not ready yet has had no occasion to notice the obstacle.
+    if (!is_replay && HasUnsafeAlarms() && ++unsafe_attempts_ < kUnsafeAttempts) {
+      admin_.RunFor(Seconds(1));
       return false;
     }
     admin_.Note("the operator gives up, because ", FindObstacle(site));

@@ -67,7 +67,8 @@ Fault AnyFault(const Settings& settings) {
   std::vector<FaultRow> rows;
   for (const FaultRow& row : FaultRows()) {
     const bool alone = !row.peer && !row.group && row.kind != FaultKind::kIsolate;
-    if (settings.nodes > 1 || alone) {
+    // A step of a procedure is valid only with further clusters.
+    if ((settings.nodes > 1 || alone) && row.step == FaultRow::Step::kNone) {
       rows.push_back(row);
     }
   }

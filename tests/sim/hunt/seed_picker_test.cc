@@ -14,7 +14,7 @@ namespace {
 using PlanPredicate = std::function<bool(const Plan&)>;
 
 constexpr std::uint64_t kFirstPickedSeed = 1000;
-constexpr int kPickedSeeds = 200;
+constexpr int kPickedSeeds = 600;
 
 // Returns how many picked plans are `counted`. All reach line 0, and some line 1. A run takes 1 s if it is expensive,
 // and otherwise 0.1 s.

@@ -78,7 +78,10 @@ TEST_P(StoryTest, EveryMessageThatArrivesOrIsLostWasSent) {
   EXPECT_EQ(sent.size(), cluster().network().sent());
 }
 
-TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
+// Only a cluster that clients still use at the end of a run has running nodes to compare with.
+class RunningStoryTest : public StoryTest {};
+
+TEST_P(RunningStoryTest, EachNodesLogCanBeToldFromItsEvents) {
   struct Log {
     Index base;
     std::vector<LogEntry> entries;
@@ -219,6 +222,9 @@ TEST_P(StoryTest, ThePagesDataHoldsAllOfThemAndEveryText) {
 INSTANTIATE_TEST_SUITE_P(Seeds, StoryTest,
                          testing::Values(ClusterOfSeed{14}, ClusterOfSeed{14, 2}, ClusterOfSeed{15},
                                          ClusterOfSeed{16}));
+
+INSTANTIATE_TEST_SUITE_P(Seeds, RunningStoryTest,
+                         testing::Values(ClusterOfSeed{14}, ClusterOfSeed{15}, ClusterOfSeed{16}));
 
 // ---- The page
 
