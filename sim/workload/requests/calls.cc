@@ -134,10 +134,13 @@ bool ReadRenewal(User& user, const ApiClient& client, net::CallStream& stream,
   pb::LeaseKeepAliveResponse response;
   const bool has_response = User::Read(stream, user.Deadline(), &response);
   const net::CallStatus status = has_response ? net::CallStatus() : EndOf(stream);
-  // A response may overtake the requests for other leases that have waited for long.
+  // A response may overtake the requests for other leases that have waited for long. Later requests for those leases
+  // stay behind them.
   auto answered = std::ranges::find_if(sent, [&](const SentRenewal& each) {
+    const auto first_of_lease = std::ranges::find(
+        sent, each.request.id(), [](const SentRenewal& other) { return other.request.id(); });
     return each.request.id() == response.id() ||
-           user.world.scheduler.now() - each.written < user.election_timeout() / 3;
+           user.world.scheduler.now() - first_of_lease->written < user.election_timeout() / 3;
   });
   if (!has_response || answered == sent.end()) {
     answered = sent.begin();
