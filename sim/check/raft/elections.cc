@@ -219,7 +219,8 @@ class CampaignChecker : public Checker {
   }
 
   void ConnectionRefused(const SimNode& node, NodeId peer) override {
-    if (heard_.has_value() && heard_->leader == peer) {
+    // MessageDone() does not record the leader of a node outside the model.
+    if (heard_.has_value() && (heard_->leader == peer || node.has_foreign_identity())) {
       heard_->timeout = TimeoutAfterRefusal(node.config().raft);
     }
   }
