@@ -91,6 +91,11 @@ void Load::StartFilling() {
   }
 }
 
+void Load::ResetCounts() {
+  puts_.assign(puts_.size(), 0);
+  lists_.assign(lists_.size(), 0);
+}
+
 void Load::StartRound() {
   StartPausedClients();
   StartWriters();

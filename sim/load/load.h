@@ -67,9 +67,10 @@ class Load {
   // Closes the connections that outlast a round.
   void Disconnect() { residents_.clear(); }
 
-  // The completed calls of each writer and of each lister, in all rounds.
+  // The completed calls of each writer and of each lister, in all rounds since ResetCounts().
   const std::vector<std::uint64_t>& puts() const { return puts_; }
   const std::vector<std::uint64_t>& lists() const { return lists_; }
+  void ResetCounts();
   // The longest wait for one key, or for one event.
   Duration slowest_read() const { return slowest_read_; }
 

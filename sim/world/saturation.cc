@@ -95,7 +95,8 @@ void Saturation::Run() {
   load_.StartFilling();
   AwaitClients();
   RunRounds();
-  CheckShares();
+  ConfirmShares();
+  CheckReadsAreTimely();
   load_.Disconnect();
   if (settings_.absence_us != 0 && members_.size() >= 3) {
     CheckCatchUp();
@@ -289,7 +290,8 @@ Duration Saturation::TimePerPut() const {
                    round_trips / Load::kCallsPerWriter});
 }
 
-void Saturation::RunRound(std::int64_t round) {
+void Saturation::RunRound() {
+  const std::int64_t round = rounds_++;
   load_.StartRound();
   RunFor(Microseconds(settings_.saturated_round_us));
   AwaitClients();
@@ -312,7 +314,7 @@ void Saturation::RunRounds() {
   std::map<NodeId, std::vector<Usage>> usage;
   const Index first = cluster_.judge().canonical().last_index();
   for (std::int64_t round = 0; round < settings_.saturated_rounds; ++round) {
-    RunRound(round);
+    RunRound();
     for (const NodeId id : members_) {
       usage[id].push_back(UsageOf(id));
       if (Heap* const heap = cluster_.node(id).machine().heap()) {
@@ -347,9 +349,22 @@ void Saturation::RunRounds() {
   }
 }
 
-void Saturation::CheckShares() const {
+void Saturation::ConfirmShares() {
+  try {
+    return CheckShares(settings_.saturated_rounds);
+  } catch (const Violation&) {
+    load_.ResetCounts();
+  }
+  const std::int64_t rounds = 3 * settings_.saturated_rounds;
+  for (std::int64_t left = rounds; left > 0; --left) {
+    RunRound();
+  }
+  CheckShares(rounds);
+}
+
+void Saturation::CheckShares(std::int64_t rounds) const {
   const std::int64_t capacity =
-      Microseconds(settings_.saturated_round_us * settings_.saturated_rounds).ns / TimePerPut().ns;
+      Microseconds(settings_.saturated_round_us * rounds).ns / TimePerPut().ns;
   if (settings_.writers != 0 && std::cmp_less(TotalOf(load_.puts()), capacity / 3)) {
     throw Violation("throughput", Sentence("the writers completed ", TotalOf(load_.puts()),
                                            " puts, less than a third of the ", capacity,
@@ -363,6 +378,9 @@ void Saturation::CheckShares() const {
       Load::kGreedyFactor * Load::kCallsPerWriter * settings_.saturated_value_bytes, 2 * share);
   CheckFairness("writer", load_.puts(), take_turns ? 1 : Load::kGreedyFactor);
   CheckFairness("lister", load_.lists());
+}
+
+void Saturation::CheckReadsAreTimely() const {
   if (load_.slowest_read() > election_timeout_ * 2) {
     throw Violation("fairness", Sentence("a get or an event of one key took ",
                                          load_.slowest_read().ns / 1'000'000,
@@ -422,7 +440,7 @@ void Saturation::ConfirmLeaks() {
     cluster_.node(id).machine().latency.RestoreSpeeds();
   }
   for (std::size_t round = 0; round < kRounds; ++round) {
-    RunRound(settings_.saturated_rounds + static_cast<std::int64_t>(round));
+    RunRound();
     for (const auto& [id, sizes] : suspects_) {
       cluster_.node(id).machine().heap()->BeginGeneration();
     }

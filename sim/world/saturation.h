@@ -43,7 +43,7 @@ class Saturation final : private NodeListener {
   void RunFor(Duration time);
   void AwaitClients();
   void RunScript(NodeId member, std::function<void(LoadClient&)> script);
-  void RunRound(std::int64_t round);
+  void RunRound();
   void RunRounds();
   void RunWriteContests();
   // See Settings::repeats_faults. The same member leads afterwards.
@@ -54,7 +54,10 @@ class Saturation final : private NodeListener {
   void ChangeLinks(NodeId member, void (Network::*change)(NodeId, NodeId));
   void CheckLeaderIsStable() const;
   Usage UsageOf(NodeId id) const;
-  void CheckShares() const;
+  void CheckShares(std::int64_t rounds) const;
+  void CheckReadsAreTimely() const;
+  // Shares are a statistic: starvation persists in further rounds, and chance does not.
+  void ConfirmShares();
   void CheckLevelsOff(const SimNode& node, const std::vector<Usage>& rounds) const;
   void FindSuspectedLeaks(const SimNode& node);
   void ConfirmLeaks();
@@ -83,6 +86,7 @@ class Saturation final : private NodeListener {
   std::map<NodeId, std::set<std::size_t>> suspects_;  // the sizes of blocks that may leak
   std::set<NodeId> restarted_;                        // by a repeated fault
   std::set<Index> snapshots_;                         // that were sent
+  std::int64_t rounds_ = 0;                           // so far
 };
 
 }  // namespace lockstep::sim

@@ -172,8 +172,21 @@ absl::Status Guard::KeepEtcdFenced(const Member& etcd) {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::uint64_t> fences, etcd.Alarms(pb::CORRUPT));
   LOCKSTEP_RETURN_IF_ERROR(CheckFences(fences));
-  if (refuses && predecessor_.origin() == 0) {
-    fenced_index_ = status.raftindex() + 2;  // the write and the list of alarms
+  return refuses && predecessor_.origin() == 0 ? NoteFencedIndex(etcd, status.raftindex())
+                                               : absl::OkStatus();
+}
+
+// Only a log that ends with a refused write proves the fence. Any other entry may have lifted it.
+absl::Status Guard::NoteFencedIndex(const Member& etcd, std::uint64_t before_checks) {
+  constexpr std::uint64_t kEntriesOfChecks = 2;  // the write and the list of alarms
+  LOCKSTEP_ASSIGN_OR_RETURN(const pb::StatusResponse before, etcd.EtcdStatus());
+  if (before.raftindex() > before_checks + kEntriesOfChecks) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool refuses, EtcdRefusesWrites(etcd));
+  LOCKSTEP_ASSIGN_OR_RETURN(const pb::StatusResponse after, etcd.EtcdStatus());
+  if (refuses && after.raftindex() == before.raftindex() + 1) {
+    fenced_index_ = after.raftindex();
   }
   return absl::OkStatus();
 }

@@ -34,6 +34,7 @@ class Guard {
   absl::Status Recognize(const Member& other, const Link& found);
   absl::Status KeepLockstepFenced(const Member& other);
   absl::Status KeepEtcdFenced(const Member& etcd);
+  absl::Status NoteFencedIndex(const Member& etcd, std::uint64_t before_checks);
   absl::Status CheckFences(const std::vector<std::uint64_t>& fences) const;
   absl::Status Fence(const Member& other);
   absl::Status CheckRevision(const Member& other);

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "net/proto/etcd/rpc.pb.h"
@@ -11,6 +13,18 @@
 #include "sim/world/world.h"
 
 namespace lockstep::sim {
+namespace {
+
+// Whether a revision after `after` does, which etcd cannot repeat.
+bool ChangesKeyTwice(const ModelStore& store, Revision after) {
+  std::set<std::pair<Revision, std::string_view>> changed;
+  return std::ranges::any_of(store.changes(), [&](const ModelStore::Change& change) {
+    return change.id.revision > after && !change.is_erasure &&
+           !changed.emplace(change.id.revision, change.key).second;
+  });
+}
+
+}  // namespace
 
 std::vector<Cluster*> StandbyProcedure::Finish() {
   is_finishing_ = true;
@@ -192,7 +206,8 @@ const char* StandbyProcedure::FindObstacle(std::size_t site) const {
   }
   return !lineage_.is_linked()                        ? "etcd was never the source"
          : own.store().compacted() > other.revision() ? "the history that etcd lacks is compacted"
-         : !HaveSameUsers(own.auth(), other.auth())   ? "etcd has other users"
+         : ChangesKeyTwice(own.store(), other.revision()) ? "a revision changes a key twice"
+         : !HaveSameUsers(own.auth(), other.auth())       ? "etcd has other users"
          : HasUnsafeAlarms()       ? "the fence would turn off etcd's permission checks"
          : sites_[0].closures == 0 ? "clients can reach etcd"
                                    : nullptr;
