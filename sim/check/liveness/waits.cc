@@ -60,6 +60,7 @@ class WaitChecker : public Checker {
     const Index last = raft.log().last_index();
     const Index applied = node.replica().machine().applied_index();
     const bool leads = raft.role() == Role::kLeader;
+    state_.leaderless = raft.leader() == NodeId() ? node.now() : state_.leaderless;
     const bool is_behind = raft.leader() == NodeId() || applied < last ||
                            applied < judge_.canonical().last_index() ||
                            raft.log().last().term != raft.current_term();
@@ -111,7 +112,8 @@ class WaitChecker : public Checker {
              "\", but that has not held for two election timeouts");
       }
       const Duration bound = timeout * kElectionTimeoutsMax;
-      if (node.now() > wait.since + bound && !node.IsTouchedBy(Cause::kFault, bound) &&
+      if (node.now() > std::max(wait.since, state_.leaderless) + bound &&
+          !node.IsTouchedBy(Cause::kFault, bound) &&
           !node.IsTouchedBy(Cause::kUnreadResponse, bound)) {
         Fail("progress", node, "has held request ", id, " for ", kElectionTimeoutsMax,
              " election timeouts without a fault, for the reason \"", Name(reason), "\"");
@@ -123,6 +125,7 @@ class WaitChecker : public Checker {
     std::set<RequestId> in_flight;
     std::map<RequestId, Wait> waits;
     SimTime next_sample;
+    SimTime leaderless;  // the last time; faults may have left no quorum
     // Since the last sample.
     std::array<bool, kWaitReasonNames.size()> has_held = {};
     bool has_served = false;  // a request has started or ended

@@ -268,6 +268,10 @@ void DrawVolumeAccidents(Random random, Draft& plan) {
            is_first = false) {
         step.group |= std::uint64_t{1} << (is_first && random.Chance(1, 3) ? 0 : random.Below(5));
       }
+      // Two of three can form a quorum of their own.
+      if (kind == kLoseVolumes && random.Chance(1, 2)) {
+        step.group = static_cast<std::uint64_t>(Pick(random, {0b011, 0b101, 0b110}));
+      }
       at_us += kind == kSaveVolumes ? 1 : random.Between(1, 4 * kSecond);
     };
     add(kDeploy);
