@@ -30,7 +30,8 @@ void AddLines(std::uint16_t cluster, const Settings& settings, Random random, Dr
   own.settings.keys = plan.settings.keys;
   own.settings.fault_phase_us = plan.settings.fault_phase_us;
   own.is_dense = true;
-  AddOperations(random.Child(0), settings.is_deployed ? 1 : Pick(random, {1, 3, 10}), own);
+  const std::int64_t rate = settings.is_deployed ? 1 : Pick(random, {1, 3, 10});
+  AddOperations(random.Child(0), rate, own);
   std::erase_if(own.operations, [&](const PlannedOperation& each) {
     return !SuitsSeveralClusters(each.action) ||
            (settings.is_deployed &&
