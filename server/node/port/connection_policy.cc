@@ -16,6 +16,8 @@ constexpr std::size_t kLargeConnectionBytes = 256 << 10;
 constexpr std::size_t kShortReadBytes = 4 << 10;
 // A turn expires, so that a slow client does not block the others.
 constexpr Duration kTurnTimeout = Milliseconds(250);
+// A turn that has read this much may be renewed.
+constexpr std::size_t kTurnProgressBytes = 16 << 10;
 
 constexpr MemoryAccount kConnectionAccount = MemoryAccount::kConnections;
 
@@ -245,6 +247,16 @@ void ConnectionPolicy::OnRead(Id id, std::size_t bytes, bool has_upload) {
 }
 
 std::vector<ConnectionPolicy::Id> ConnectionPolicy::StartTurns(Instant now) {
+  // Each expired turn leaves a part of an upload. On a slow link these would add up until uploads are refused.
+  if (usage_.receiving_bytes > 2 * upload_budget_) {
+    for (auto& [id, turn] : turns_) {
+      if (turn.expires <= now &&
+          turn.bytes_read >= turn.bytes_read_at_renewal + kTurnProgressBytes) {
+        turn.bytes_read_at_renewal = turn.bytes_read;
+        turn.expires = now + kTurnTimeout;
+      }
+    }
+  }
   std::erase_if(turns_, [now](const auto& each) { return each.second.expires <= now; });
   std::vector<Id> started;
   if (paused_.empty()) {

@@ -94,6 +94,7 @@ class ConnectionPolicy {
     Id connection = 0;
     std::size_t bytes = 0;
     std::size_t bytes_read = 0;
+    std::size_t bytes_read_at_renewal = 0;
     Instant expires = {};
   };
 

@@ -86,6 +86,27 @@ TEST_F(ConnectionPolicyTest, SlowAndClosedConnectionsLoseTheirTurns) {
   EXPECT_EQ(policy_->ReadableBytes(1, 100), 0U);
 }
 
+TEST_F(ConnectionPolicyTest, ProgressRenewsATurnOnlyWhileIncompleteUploadsAddUp) {
+  limits_.upload_budget_bytes = limits_.message_bytes_max = 1 << 20;
+  Start();
+  usage_.receiving_bytes = 2 << 20;
+  for (Id id = 1; id <= 3; ++id) {
+    ASSERT_EQ(policy_->ReadableBytes(id, 1 << 20), 0U);
+  }
+  Instant now;
+  const auto read_in_one_period = [&](Id id, std::size_t bytes) {
+    policy_->OnRead(id, bytes, /*has_upload=*/true);
+    now = now + Milliseconds(250);
+    return policy_->StartTurns(now);
+  };
+  ASSERT_EQ(policy_->StartTurns(now), Ids({1}));
+  EXPECT_EQ(read_in_one_period(1, 64 << 10), Ids({2}));
+  usage_.receiving_bytes = 3 << 20;
+  EXPECT_EQ(read_in_one_period(2, 64 << 10), Ids());
+  EXPECT_EQ(read_in_one_period(2, 64 << 10), Ids());
+  EXPECT_EQ(read_in_one_period(2, 1 << 10), Ids({3}));
+}
+
 TEST_F(ConnectionPolicyTest, UploadsTakeTurnsByTheirBytes) {
   limits_.upload_budget_bytes = 1;
   Start();
