@@ -73,16 +73,20 @@ class Kubernetes:
         run('openssl', 'genpkey', '-quiet', '-algorithm', 'RSA', '-out', self.file('accounts.key'))
         with open(self.file('tokens'), 'w', encoding='utf-8') as tokens:
             tokens.write(f'{TOKEN},admin,1,"system:masters"\n')
-        self.start('kube-apiserver', f'--etcd-servers={",".join("http://" + one for one in addresses.split(","))}',
-                   '--service-account-issuer=https://kubernetes.default.svc',
-                   f'--service-account-key-file={self.file("accounts.key")}',
-                   f'--service-account-signing-key-file={self.file("accounts.key")}',
-                   f'--token-auth-file={self.file("tokens")}', '--authorization-mode=RBAC',
-                   f'--bind-address={host}', f'--advertise-address={host}', f'--secure-port={port}',
-                   '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.0.0.0/24',
-                   f'--cert-dir={self.file("certificates")}', '--event-ttl=5s',
-                   f'--etcd-compaction-interval={compaction_seconds}s', *api_flags)
-        wait('the API server is ready', self.ready)
+        self.server = self.start(
+            'kube-apiserver', f'--etcd-servers={",".join("http://" + one for one in addresses.split(","))}',
+            '--service-account-issuer=https://kubernetes.default.svc',
+            f'--service-account-key-file={self.file("accounts.key")}',
+            f'--service-account-signing-key-file={self.file("accounts.key")}',
+            f'--token-auth-file={self.file("tokens")}', '--authorization-mode=RBAC',
+            f'--bind-address={host}', f'--advertise-address={host}', f'--secure-port={port}',
+            '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.0.0.0/24',
+            f'--cert-dir={self.file("certificates")}', '--event-ttl=5s',
+            f'--etcd-compaction-interval={compaction_seconds}s', *api_flags)
+        try:
+            wait('the API server is ready', self.ready, timeout=150)
+        except AssertionError as error:
+            raise AssertionError(f'{error}\n{self.log_tails()}') from error
         with open(self.file('config'), 'w', encoding='utf-8') as config:
             json.dump({'kind': 'Config', 'apiVersion': 'v1', 'current-context': 'here',
                        'clusters': [{'name': 'here', 'cluster': {'server': self.api.url,
@@ -98,12 +102,13 @@ class Kubernetes:
     def file(self, name: str) -> str:
         return os.path.join(self.directory, name)
 
-    def start(self, program: str, *flags: str) -> None:
+    def start(self, program: str, *flags: str) -> subprocess.Popen[bytes]:
         with open(self.file(f'{program}.log'), 'wb') as log:
-            subprocess.Popen([os.path.join(self.programs, program), *flags], stdin=subprocess.DEVNULL, stdout=log,
-                             stderr=log)
+            return subprocess.Popen([os.path.join(self.programs, program), *flags], stdin=subprocess.DEVNULL,
+                                    stdout=log, stderr=log)
 
     def ready(self) -> bool:
+        assert self.server.poll() is None, f'the API server has exited with {self.server.returncode}'
         try:
             return self.api.text('/readyz') == 'ok'
         except (RequestError, OSError):
