@@ -10,6 +10,7 @@
 #include "server/node/rpc/method_table.h"
 #include "sim/base/pick.h"
 #include "sim/machine/rpc_port.h"
+#include "sim/workload/requests/generator.h"
 #include "sim/workload/requests/values.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -72,25 +73,14 @@ class WaitingCall {
   bool must_outlive_token_ = false;
 };
 
-// One call of Lock or Campaign.
+// One call of Lock or Campaign. With `lease` 0, the server grants one.
 class Waiter {
  public:
-  Waiter(User& user, std::string name) : user_(user), name_(std::move(name)) {}
-
-  // Returns the lease ID for the request. With 0, the server grants a lease.
-  std::int64_t DrawLease() {
-    if (user_.OneIn(20)) {
-      lease_ = user_.UniqueLease();  // a lease that does not exist
-    } else if (!user_.OneIn(6)) {
-      const std::int64_t id =
-          user_.OneIn(2) ? 0 : user_.UniqueLease() * user_.random.Between(-1, 1);
-      lease_ = GrantLease(
-          user_, id, user_.random.Between(1, 3) + user_.election_timeout().ns * 6 / Seconds(1).ns);
-    }
+  Waiter(User& user, std::string name, std::int64_t lease)
+      : user_(user), name_(std::move(name)), lease_(lease) {
     if (lease_ != 0) {
       key_ = absl::StrCat(name_, lease_ < 0 ? "/-" : "/", absl::Hex(lease_ < 0 ? -lease_ : lease_));
     }
-    return lease_;
   }
 
   // Returns whether the call succeeded.
@@ -109,14 +99,14 @@ class Waiter {
         return true;
       }
       CheckNoMissedWakeup();
-      if (created_ != Revision() && !stream->status().has_value()) {
+      if (created_ > start_.revision && !stream->status().has_value()) {
         call.NoteAccepted();
       }
     }
     if (const std::optional<net::CallStatus> status = stream->status()) {
       const ApiError error = Classify(*status, "/v3");
       const bool has_cause =
-          (error == place_lost && !OwnKey().has_value()) ||
+          (error == place_lost && WasKeyDeleted()) ||
           (error == ApiError::kLeaseNotFound &&
            !user_.store().leases().contains({static_cast<std::uint64_t>(lease_)}));
       if (!has_cause && !call.CheckOutlivesToken(request)) {
@@ -155,6 +145,16 @@ class Waiter {
  private:
   std::optional<kv::KeyValue> OwnKey() const {
     return user_.store().Find(key_, user_.store().revision());
+  }
+
+  // Whether the key was deleted during the call. Any key of the queue counts if the server has chosen the lease.
+  bool WasKeyDeleted() const {
+    return std::ranges::any_of(
+        user_.store().ChangesBetween(start_.revision, user_.store().revision()),
+        [this](const ModelStore::Change& change) {
+          return !change.key_value &&
+                 (key_.empty() ? change.key.starts_with(name_ + "/") : change.key == key_);
+        });
   }
 
   // REQUIRES: created_ is known.
@@ -200,8 +200,9 @@ class Waiter {
     if (const std::optional<kv::KeyValue> own = OwnKey()) {
       created_ = own->create_revision;  // the entry may have been in flight
     }
-    if (created_ == Revision() || !HasPredecessor()) {
-      return;  // the lock may have been acquired before the cancellation
+    // The lock may have been acquired before the cancellation, or the key may be that of an earlier call.
+    if (created_ <= start_.revision || !HasPredecessor()) {
+      return;
     }
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
@@ -215,7 +216,7 @@ class Waiter {
 
   User& user_;
   const std::string name_;
-  std::int64_t lease_ = 0;
+  const std::int64_t lease_;
   std::string key_;  // empty if the server chooses the lease
   CallStart start_;
   Revision created_;        // create revision of the key; 0: not seen yet
@@ -223,40 +224,161 @@ class Waiter {
   SimTime turn_since_ = SimTime::Never();
 };
 
-// Returns false if the holder dies, so that its lease has to expire.
-bool Hold(User& user) {
-  user.process.Sleep(user.DrawTime(user.election_timeout() * (user.OneIn(4) ? 5 : 1)));
-  return !user.OneIn(8);
-}
+// A client of one queue. It makes a random sequence of generated calls, which name that queue and its keys.
+class QueueClient {
+ public:
+  QueueClient(User& user, bool campaigns)
+      : user_(user),
+        campaigns_(campaigns),
+        name_(QueueName(user, campaigns ? "election" : "lock")) {}
 
-void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
-  v3electionpb::ProclaimRequest request;
-  *request.mutable_leader() = leader;
-  request.set_value(DrawValue(user));
-  request.mutable_leader()->set_rev(leader.rev() - (user.OneIn(5) ? 1 : 0));
-  request.mutable_leader()->set_lease(user.OneIn(4) ? 0 : leader.lease());
-  ApiClient(user).Call<v3electionpb::ProclaimResponse>(methods::kProclaim.path, request);
-}
+  void Run() {
+    DrawLease();
+    Enter(campaigns_);
+    for (std::uint64_t left = user_.random.Below(4); left > 0; --left) {
+      if (leader_.key().empty() || user_.OneIn(4)) {
+        Enter(campaigns_ != user_.OneIn(4));
+      } else if (user_.OneIn(campaigns_ ? 4 : 2)) {
+        EvictAnyone();
+      } else {
+        user_.OneIn(2) ? Proclaim() : ProclaimConcurrently();
+      }
+    }
+    if (leader_.key().empty()) {
+      return;
+    }
+    user_.process.Sleep(user_.DrawTime(user_.election_timeout() * (user_.OneIn(4) ? 5 : 1)));
+    if (!user_.OneIn(8)) {  // otherwise the lease has to expire
+      Release(leader_);
+    }
+  }
 
-// A member applies these together, so its observers get them in one batch.
-void ProclaimConcurrently(User& user, const v3electionpb::LeaderKey& leader) {
-  v3electionpb::ProclaimRequest request;
-  *request.mutable_leader() = leader;
-  ApiClient client(user);
-  const NodeId member = user.DrawMember();
-  std::vector<std::unique_ptr<net::CallStream>> calls;
-  for (std::int64_t left = user.random.Between(2, 5); left > 0; --left) {
-    request.set_value(user.UniqueValue());
-    calls.push_back(client.Open(member, methods::kProclaim.path));
-    calls.back()->Write(request.SerializeAsString());
-    calls.back()->CloseWrites();
+ private:
+  void DrawLease() {
+    if (user_.OneIn(20)) {
+      lease_ = user_.UniqueLease();  // a lease that does not exist
+    } else if (!user_.OneIn(6)) {
+      const std::int64_t id =
+          user_.OneIn(2) ? 0 : user_.UniqueLease() * user_.random.Between(-1, 1);
+      lease_ = GrantLease(
+          user_, id, user_.random.Between(1, 3) + user_.election_timeout().ns * 6 / Seconds(1).ns);
+    }
   }
-  const Instant end = user.process.Now() + user.election_timeout() * 4;
-  v3electionpb::ProclaimResponse response;
-  for (const std::unique_ptr<net::CallStream>& call : calls) {
-    User::Read(*call, end, &response);
+
+  template <class Request>
+  Request GenerateEntry() {
+    auto request = Generate<Request>(user_);
+    request.set_name(name_);
+    request.set_lease(lease_);
+    return request;
   }
-}
+
+  // Calls Lock or Campaign. The lease may have a key in the queue already, which may be the first.
+  void Enter(bool campaigns) {
+    if (has_entered_ && lease_ == 0) {
+      return;  // each call would leave a key behind
+    }
+    const bool is_repeated = std::exchange(has_entered_, true);
+    Waiter waiter(user_, name_, lease_);
+    if (!campaigns) {
+      v3lockpb::LockResponse response;
+      if (waiter.Wait(methods::kLock.path, GenerateEntry<v3lockpb::LockRequest>(),
+                      ApiError::kSessionExpired, &response)) {
+        leader_ = LeaderKeyOf(waiter.CheckHolds(response.header(), response.key(), response));
+      }
+      return;
+    }
+    auto request = GenerateEntry<v3electionpb::CampaignRequest>();
+    request.set_value(user_.UniqueValue());
+    v3electionpb::CampaignResponse response;
+    if (!waiter.Wait(methods::kCampaign.path, request, ApiError::kNotElected, &response)) {
+      return;
+    }
+    const kv::KeyValue key =
+        waiter.CheckHolds(response.header(), response.leader().key(), response);
+    leader_ = LeaderKeyOf(key);
+    // An earlier call with an unknown outcome may have replaced the value again.
+    const bool has_value =
+        key.value.view() == request.value() ||
+        (is_repeated && std::ranges::any_of(
+                            user_.store().ChangesBetween(waiter.start().revision, key.mod_revision),
+                            [&](const ModelStore::Change& change) {
+                              return change.key == key.key && change.key_value &&
+                                     change.key_value->value.view() == request.value();
+                            }));
+    user_.Require(has_value && response.leader().SerializeAsString() == leader_.SerializeAsString(),
+                  kElectionProperty, waiter.start(), "the key is " + ToText(ToProto(key)),
+                  response);
+  }
+
+  v3electionpb::LeaderKey LeaderKeyOf(const kv::KeyValue& key) const {
+    v3electionpb::LeaderKey leader;
+    leader.set_name(name_);
+    leader.set_key(key.key);
+    leader.set_rev(static_cast<std::int64_t>(key.create_revision.value));
+    leader.set_lease(static_cast<std::int64_t>(key.lease.value));
+    return leader;
+  }
+
+  void Proclaim() {
+    auto request = Generate<v3electionpb::ProclaimRequest>(user_);
+    *request.mutable_leader() = leader_;
+    request.mutable_leader()->set_rev(leader_.rev() - (user_.OneIn(5) ? 1 : 0));
+    request.mutable_leader()->set_lease(user_.OneIn(4) ? 0 : leader_.lease());
+    ApiClient(user_).Call<v3electionpb::ProclaimResponse>(methods::kProclaim.path, request);
+  }
+
+  // A member applies these together, so its observers get them in one batch.
+  void ProclaimConcurrently() {
+    v3electionpb::ProclaimRequest request;
+    *request.mutable_leader() = leader_;
+    ApiClient client(user_);
+    const NodeId member = user_.DrawMember();
+    std::vector<std::unique_ptr<net::CallStream>> calls;
+    for (std::int64_t left = user_.random.Between(2, 5); left > 0; --left) {
+      request.set_value(user_.UniqueValue());
+      calls.push_back(client.Open(member, methods::kProclaim.path));
+      calls.back()->Write(request.SerializeAsString());
+      calls.back()->CloseWrites();
+    }
+    const Instant end = user_.process.Now() + user_.election_timeout() * 4;
+    v3electionpb::ProclaimResponse response;
+    for (const std::unique_ptr<net::CallStream>& call : calls) {
+      User::Read(*call, end, &response);
+    }
+  }
+
+  // Deletes the key of the holder or of a waiter.
+  void EvictAnyone() {
+    const std::vector<kv::KeyValue> keys =
+        KeysAt(user_.store(), {name_ + "/", name_ + "0"}, user_.store().revision());
+    if (!keys.empty()) {
+      const kv::KeyValue& key = keys[user_.random.Below(keys.size())];
+      user_.world.disturbed_leases.insert(key.lease);
+      Release(LeaderKeyOf(key));
+    }
+  }
+
+  void Release(const v3electionpb::LeaderKey& leader) {
+    if (campaigns_ == user_.OneIn(8)) {
+      auto request = Generate<v3lockpb::UnlockRequest>(user_);
+      request.set_key(leader.key());
+      ApiClient(user_).Call<v3lockpb::UnlockResponse>(methods::kUnlock.path, request);
+    } else {
+      auto request = Generate<v3electionpb::ResignRequest>(user_);
+      *request.mutable_leader() = leader;
+      request.mutable_leader()->set_rev(leader.rev() - (user_.OneIn(8) ? 1 : 0));
+      ApiClient(user_).Call<v3electionpb::ResignResponse>(methods::kResign.path, request);
+    }
+  }
+
+  User& user_;
+  const bool campaigns_;  // it mostly uses the Election service, or else the Lock service
+  const std::string name_;
+  std::int64_t lease_ = 0;
+  bool has_entered_ = false;
+  v3electionpb::LeaderKey leader_;  // empty until it has been the first in the queue
+};
 
 bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyValue& key,
                  std::int64_t revision) {
@@ -312,50 +434,9 @@ std::string QueueName(const User& user, const char* kind) {
   return absl::StrCat("a-", kind, user.operation.keys.front());
 }
 
-void TakeLock(User& user) {
-  v3lockpb::LockRequest request;
-  request.set_name(QueueName(user, "lock"));
-  Waiter waiter(user, request.name());
-  request.set_lease(waiter.DrawLease());
-  v3lockpb::LockResponse response;
-  if (!waiter.Wait(methods::kLock.path, request, ApiError::kSessionExpired, &response)) {
-    return;
-  }
-  waiter.CheckHolds(response.header(), response.key(), response);
-  if (Hold(user)) {
-    v3lockpb::UnlockRequest unlock;
-    unlock.set_key(response.key());
-    ApiClient(user).Call<v3lockpb::UnlockResponse>(methods::kUnlock.path, unlock);
-  }
-}
+void TakeLock(User& user) { QueueClient(user, /*campaigns=*/false).Run(); }
 
-void Campaign(User& user) {
-  v3electionpb::CampaignRequest request;
-  request.set_name(QueueName(user, "election"));
-  request.set_value(user.UniqueValue());
-  Waiter waiter(user, request.name());
-  request.set_lease(waiter.DrawLease());
-  v3electionpb::CampaignResponse response;
-  if (!waiter.Wait(methods::kCampaign.path, request, ApiError::kNotElected, &response)) {
-    return;
-  }
-  const v3electionpb::LeaderKey& leader = response.leader();
-  const mvccpb::KeyValue key =
-      ToProto(waiter.CheckHolds(response.header(), leader.key(), response));
-  user.Require(leader.name() == request.name() && leader.rev() == key.create_revision() &&
-                   leader.lease() == key.lease() && key.value() == request.value(),
-               kElectionProperty, waiter.start(), "the key is " + ToText(key), response);
-  for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
-    user.OneIn(2) ? Proclaim(user, leader) : ProclaimConcurrently(user, leader);
-  }
-  if (Hold(user)) {
-    v3electionpb::ResignRequest resign;
-    *resign.mutable_leader() = leader;
-    const bool is_stale = user.OneIn(8);
-    resign.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
-    ApiClient(user).Call<v3electionpb::ResignResponse>(methods::kResign.path, resign);
-  }
-}
+void Campaign(User& user) { QueueClient(user, /*campaigns=*/true).Run(); }
 
 void ObserveElection(User& user) {
   v3electionpb::LeaderRequest request;
