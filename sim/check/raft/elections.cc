@@ -191,6 +191,10 @@ class CampaignChecker : public Checker {
     if (!IsAddressedTo(node, message)) {
       return;
     }
+    // A node outside the model need not accept a leader, but may do so.
+    if (node.has_foreign_identity() && heard_.has_value() && raft.leader() == message.from) {
+      heard_->leader = message.from;
+    }
     // Unlike the emptied machines of a drill, that of `start-anew` cannot bootstrap a second cluster.
     if (node.has_foreign_identity() &&
         !(IsInModel(message.from) && HasFault(context_.plan, FaultKind::kWipeAndStartFresh))) {
@@ -219,8 +223,7 @@ class CampaignChecker : public Checker {
   }
 
   void ConnectionRefused(const SimNode& node, NodeId peer) override {
-    // MessageDone() does not record the leader of a node outside the model.
-    if (heard_.has_value() && (heard_->leader == peer || node.has_foreign_identity())) {
+    if (heard_.has_value() && heard_->leader == peer) {
       heard_->timeout = TimeoutAfterRefusal(node.config().raft);
     }
   }

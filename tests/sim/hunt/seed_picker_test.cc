@@ -62,8 +62,11 @@ TEST(SeedPickerTest, PrefersPlansThatReachARareLine) {
 TEST(SeedPickerTest, PrefersCheapPlansButStillRunsExpensiveOnes) {
   const auto is_sparse = [](const Plan& plan) { return plan.settings.client_queue_max == kMany; };
   const int expensive = CountPickedPlans(is_sparse, IsNoPlan, is_sparse);
-  EXPECT_LT(expensive, CountPlansInOrder(is_sparse) / 3);
-  EXPECT_GE(expensive, 4);
+  const int in_order = CountPlansInOrder(is_sparse);
+  EXPECT_LT(expensive, in_order / 3);
+  // A quarter of the time goes to plans in order. The bound allows for chance.
+  const auto share_of_time = [](int count) { return 10.0 * count / (kPickedSeeds + 9 * count); };
+  EXPECT_GT(share_of_time(expensive), share_of_time(in_order) / 4 * 0.7);
 }
 
 }  // namespace
