@@ -283,8 +283,10 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
                    "does meanwhile")
       ->check(Positive())
       ->excludes("--trace");
-  run_app->add_option("--trace-json", run.trace_json,
-                      "Path to write the trace to, as JSON lines; - is standard output");
+  run_app
+      ->add_option("--trace-json", run.trace_json,
+                   "Path to write the trace to, as JSON lines; - is standard output")
+      ->excludes("--trace-request");
   run_app->add_option("--html", run.html, "Path to write an HTML report of the run to");
   run_app->add_flag("--show-plan", run.show_plan, "Print the plan without running it");
   run_app->add_flag("--probes", run.lists_probes,

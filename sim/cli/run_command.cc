@@ -10,6 +10,7 @@
 #include <cstring>
 #include <fstream>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -82,6 +83,10 @@ std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
     return absl::StrFormat("not checked: no operation is planned at %.1f s or later",
                            InSeconds(begin - SimTime{}));
   }
+  if (probes.Of(Probe::kLivenessPhaseBegan) == 0 && HasFault(plan, FaultKind::kStartCluster)) {
+    return "not checked: the cluster that accepts writes at the end has no late operation, or no "
+           "quorum";
+  }
   const bool has_lasting =
       std::ranges::any_of(plan.faults, [](const Fault& fault) { return fault.lasts == kForever; });
   return probes.Of(Probe::kLivenessPhaseBegan) == 0 ? "not checked: no quorum was left"
@@ -89,6 +94,34 @@ std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
          : has_lasting
              ? "checked without the lasting faults (docs/simulator/model.md says when they end)"
              : "checked";
+}
+
+// Names the lines of a procedure that had no effect, which a clean verdict would hide.
+void PrintUnusedLines(const Plan& plan, const FaultCounts& begun) {
+  std::set<std::uint16_t> absent;
+  std::map<FaultKind, std::uint64_t> steps;
+  for (const PlannedOperation& operation : plan.operations) {
+    absent.insert(operation.cluster);
+  }
+  for (const Fault& fault : plan.faults) {
+    absent.insert({fault.cluster, fault.to});
+    steps[fault.kind] += RowOf(fault.kind).step != FaultRow::Step::kNone ? 1 : 0;
+  }
+  for (const Fault& fault : plan.faults) {
+    const bool creates = fault.kind == FaultKind::kStartCluster || fault.kind == FaultKind::kDeploy;
+    absent.erase(creates ? fault.cluster : RowOf(fault.kind).is_drill ? fault.to : 0);
+  }
+  for (const std::uint16_t cluster : absent) {
+    if (cluster > 1) {
+      absl::PrintF("warning     no line creates cluster %d\n", cluster);
+    }
+  }
+  for (const auto& [kind, planned] : steps) {
+    if (const std::uint64_t count = begun.at(static_cast<std::size_t>(kind)); count < planned) {
+      absl::PrintF("warning     %d of %d %s never began\n", planned - count, planned,
+                   RowOf(kind).name);
+    }
+  }
 }
 
 void PrintOperations(const ClientCounts& operations) {
@@ -324,6 +357,7 @@ int Run(const RunCommand& command, const std::string& program) {
   if (has_application && result.application.revisions == 0) {
     absl::PrintF("warning     %s\n", kNothingChanged);
   }
+  PrintUnusedLines(plan, result.faults);
   absl::PrintF("verdict     clean\n");
   return kExitClean;
 }

@@ -45,11 +45,12 @@ std::vector<FaultRow> ProcedureSteps() {
               .help = "Cluster 2 starts empty, with the plan's settings. Its clients wait until it "
                       "is a standby, unless `open=1`.",
               .amount = flag("open")}),
-      AsStep(FaultRow::Step::kOfStandby, {.kind = kReplaceCluster,
-                                          .name = "replace-cluster",
-                                          .help = "Cluster 1 is stopped permanently, and the "
-                                                  "restored cluster `to` gets its addresses.",
-                                          .to = true}),
+      AsStep(FaultRow::Step::kOfStandby,
+             {.kind = kReplaceCluster,
+              .name = "replace-cluster",
+              .help = "The standby's source, cluster 1, is stopped permanently, and the restored "
+                      "cluster `to`, from 3 on, gets its addresses.",
+              .to = true}),
       StandbyStep(kSeparate, "separate",
                   "The cluster's calls to the other one are lost; with `responses=1`, only their "
                   "responses.",

@@ -141,8 +141,10 @@ class Hunter {
       return;
     }
     if (!options_.resume) {
-      throw std::runtime_error(*options_.folder +
-                               " holds a hunt: go on with it by --resume, or take another folder");
+      throw std::runtime_error(*options_.folder + " holds a hunt: " +
+                               (options_.changed_since.has_value()
+                                    ? "use another folder, because --changed-since cannot resume"
+                                    : "go on with it by --resume, or take another folder"));
     }
     std::string error;
     const std::optional<HuntRecord> earlier = ReadRecord(ReadFile(RecordFile()), &error);

@@ -327,7 +327,7 @@ std::string HuntSummary::Text() const {
       PrintCoverage(record, in_detail, text);
     }
   }
-  if (options.changed_since.has_value()) {
+  if (options.changed_since.has_value() && record.seeds > 0) {
     PrintChange(change, text);
   }
   if (record.excused > 0) {

@@ -435,8 +435,13 @@ void Cluster::Heal() {
   healed_ = true;
   nemesis_.Heal();
   clients_.RetryForever();
-  if (!nemesis_.lasting().empty()) {
-    Retarget(HealthyNodes(/*only_members=*/false));
+  if (nemesis_.lasting().empty()) {
+    return;
+  }
+  Retarget(HealthyNodes(/*only_members=*/false));
+  // The operator needs both clusters to complete a switchover.
+  if (HasFault(world_.plan(), FaultKind::kStartCluster) && !MayKeepLastingFaults()) {
+    EndLastingFaults();
   }
 }
 

@@ -96,6 +96,12 @@ def test_run_reports_whether_it_checked_liveness(sim, plan):
         assert f'liveness    {expected}' in sim('run', '--plan', plan)
 
 
+def test_run_warns_of_steps_that_never_began(sim, plan):
+    Path(plan).write_text('lockstep-plan 1\nset node_tasks 1\nat 1 standby-follow cluster=2 for=1\n')
+    output = sim('run', '--plan', plan)
+    assert 'no line creates cluster 2' in output and '1 of 1 standby-follow never began' in output
+
+
 def test_malformed_count_gets_a_short_error(sim):
     output = sim('hunt', '--seeds', '1,000', code=2)
     assert "--seeds: expected a positive number, not '1,000'" in output

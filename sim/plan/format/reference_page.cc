@@ -55,7 +55,7 @@ Only operations that come five election timeouts after `fault_phase_us`, or late
 | `program` | the plan is for [an external program](#external-programs) |
 
 Times are seconds with up to six decimals. Nodes count from 1, clients and keys from 0. A word that begins with `#`
-starts a comment. The lines after the first may come in any order. A fault or an operation is for cluster 1, unless it has
+starts a comment. The lines after the first may come in any order, but those with the same time run in theirs. A fault or an operation is for cluster 1, unless it has
 the field `cluster=N`: see [procedures](procedures.md).
 )";
 

@@ -329,7 +329,14 @@ std::string ValidateClusters(const Plan& plan, const Fault& fault) {
     return "to= must name another cluster, from 2 on";
   }
   if (row.step == FaultRow::Step::kOfVolumes) {
-    return fault.cluster == 1 ? "it needs cluster=N, from 2 on" : "";
+    const bool is_of_other_kind = std::ranges::any_of(plan.faults, [&fault](const Fault& each) {
+      return each.kind == FaultKind::kStartCluster
+                 ? each.cluster == fault.cluster
+                 : RowOf(each.kind).is_drill && each.to == fault.cluster;
+    });
+    return fault.cluster == 1 ? "it needs cluster=N, from 2 on"
+           : is_of_other_kind ? "it needs a cluster that only deploy creates"
+                              : "";
   }
   const bool is_deployed = fault.cluster != 1 && IsDeployed(plan, fault.cluster);
   if (row.step == FaultRow::Step::kOfStandby) {
@@ -341,7 +348,8 @@ std::string ValidateClusters(const Plan& plan, const Fault& fault) {
         fault.kind == FaultKind::kStartCluster || fault.kind == FaultKind::kStandbyReplay;
     const bool is_command = fault.kind >= FaultKind::kStandbyFollow;
     return fault.cluster > 2 || IsDeployed(plan, 2)
-               ? "it needs the clusters 1 and 2, with the plan's settings"
+               ? "it is for a source and its standby: use start-cluster cluster=2, and 3 or more "
+                 "for a restored or deployed cluster"
            : plan.settings.node_tasks == 0 ? "it needs the setting node_tasks"
            : needs_etcd && plan.settings.etcd_release == kNoEtcd
                ? "it needs the setting etcd_release"

@@ -190,17 +190,20 @@ class StandbySteps {
   std::int64_t at_us_ = 0;
 };
 
-// Only the successor gets users, and then keys that they protect.
-void EnableAuthDuringReplay(Random random, Draft& plan) {
+// Only the successor's users change, and it gets keys that they protect. etcd may have no users at all.
+void ChangeUsersDuringReplay(Random random, Draft& plan) {
   plan.settings.auth = 1;
-  std::erase_if(plan.operations, [](const PlannedOperation& each) {
-    return each.action == ClientAction::kAuthAdmin;
-  });
+  if (random.Chance(1, 2)) {
+    std::erase_if(plan.operations, [](const PlannedOperation& each) {
+      return each.action == ClientAction::kAuthAdmin;
+    });
+  }
   const std::int64_t replay_us =
       std::ranges::find(plan.faults, FaultKind::kStandbyReplay, &Fault::kind)->at.ns / 1000;
-  for (std::int64_t i = 0; i < 12; ++i) {
-    PlannedOperation& operation = plan.Add(i < 4 ? ClientAction::kAuthAdmin : ClientAction::kPut,
-                                           replay_us + (2 + i) * kSecond / 4, random);
+  for (std::int64_t i = 0; i < 40; ++i) {
+    PlannedOperation& operation =
+        plan.Add(i % 4 == 0 ? ClientAction::kAuthAdmin : ClientAction::kPut,
+                 replay_us + (10 + i) * kSecond / 20, random);
     operation.keys = {0};
     operation.cluster = 2;
   }
@@ -228,8 +231,8 @@ void DrawStandby(Random random, Draft& plan) {
     });
   }
   if (Random late = random.Child(4);
-      HasFault(plan, FaultKind::kStandbyReplay) && late.Chance(1, 3)) {
-    EnableAuthDuringReplay(late, plan);
+      HasFault(plan, FaultKind::kStandbyReplay) && late.Chance(1, 2)) {
+    ChangeUsersDuringReplay(late, plan);
   }
   if (HasFault(plan, FaultKind::kRestore)) {
     AddLines(3, DeployedSettings(1, 1), random.Child(3), plan);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -29,18 +30,27 @@ std::map<std::string, std::optional<kv::KeyValue>> MeaningOf(Revision revision,
   return meaning;
 }
 
-// A replay must not publish what needs credentials where it was written.
+bool HaveSamePermissions(const ModelAuth& one, const ModelAuth& other) {
+  const auto terms = [](const auto& each) { return std::tie(each.first, each.second.roles); };
+  return one.is_enabled == other.is_enabled && one.roles == other.roles &&
+         std::ranges::equal(one.users, other.users, {}, terms, terms);
+}
+
+// A replay must not publish what needs credentials where it was written, nor give it to other users.
 void CheckStaysProtected(Revision revision, const Reference& from, const Reference& to) {
-  const auto is_enabled = [](const auto& each) { return each.second.is_enabled; };
-  const auto& history = from.auth_history();
-  const auto enabled = std::find_if_not(history.rbegin(), history.rend(), is_enabled).base();
-  if (enabled != history.end() &&
-      from.RevisionAt(std::max(enabled->first, from.base())) < revision &&
-      std::ranges::none_of(to.auth_history(), is_enabled)) {
-    throw Violation("permissions",
-                    Sentence("the replay has copied revision ", revision,
-                             ", which needs credentials, to an etcd without authentication"),
-                    {RevisionEvidence(revision)});
+  for (const auto& [index, auth] : from.auth_history() | std::views::reverse) {
+    if (!auth.is_enabled ||
+        std::ranges::any_of(to.auth_history(), [&auth = auth](const auto& each) {
+          return HaveSamePermissions(auth, each.second);
+        })) {
+      return;
+    }
+    if (from.RevisionAt(std::max(index, from.base())) < revision) {
+      throw Violation("permissions",
+                      Sentence("the replay has copied revision ", revision,
+                               ", which needs credentials, to an etcd with other permissions"),
+                      {RevisionEvidence(revision)});
+    }
   }
 }
 
@@ -48,10 +58,9 @@ void CheckStaysProtected(Revision revision, const Reference& from, const Referen
 
 bool HaveSameUsers(const ModelAuth& one, const ModelAuth& other) {
   const auto terms = [](const auto& each) {
-    return std::tie(each.first, each.second.password_hash, each.second.no_password,
-                    each.second.roles);
+    return std::tie(each.second.password_hash, each.second.no_password);
   };
-  return one.is_enabled == other.is_enabled && one.roles == other.roles &&
+  return HaveSamePermissions(one, other) &&
          std::ranges::equal(one.users, other.users, {}, terms, terms);
 }
 

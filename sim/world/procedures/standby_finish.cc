@@ -18,10 +18,11 @@ namespace {
 // Whether a revision after `after` does, which etcd cannot repeat.
 bool ChangesKeyTwice(const ModelStore& store, Revision after) {
   std::set<std::pair<Revision, std::string_view>> changed;
-  return std::ranges::any_of(store.changes(), [&](const ModelStore::Change& change) {
-    return change.id.revision > after && !change.is_erasure &&
-           !changed.emplace(change.id.revision, change.key).second;
-  });
+  return std::ranges::any_of(
+      store.ChangesBetween(std::min(after, store.revision()), store.revision()),
+      [&](const ModelStore::Change& change) {
+        return !change.is_erasure && !changed.emplace(change.id.revision, change.key).second;
+      });
 }
 
 }  // namespace

@@ -68,6 +68,12 @@ std::string MembersKnownTo(const SimNode& node) {
   return text;
 }
 
+// Machines count from 0 here, and from 1 in plans and traces.
+std::string NumbersOf(const Subset& machines) {
+  return absl::StrJoin(machines, " ",
+                       [](std::string* text, std::size_t i) { absl::StrAppend(text, i + 1); });
+}
+
 // The cluster that a variant of `deploy` begins with.
 struct VolumeScenario {
   explicit VolumeScenario(const Random& variant)
@@ -353,8 +359,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     const bool copies_files = random_.Child(1).Chance(2, 3);
     const bool are_corrupt = stops_all && Flags(0).auto_move && !copies_files;
     Note("start ", are_corrupt ? "corrupt " : "", copies_files ? "copies" : "images", " of {",
-         absl::StrJoin(copies, " "), "}", stops_all ? " while all are down" : "",
-         " and restart each");
+         NumbersOf(copies), "}", stops_all ? " while all are down" : "", " and restart each");
     const Subset stopped = stops_all ? AllBut({}) : Subset();
     Kill(stopped);
     for (const std::size_t i : copies) {
@@ -389,9 +394,10 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
   }
 
   bool LoseVolumes(const Subset& lost) {
-    const bool others_are_down = random_.Chance(1, 3);
-    Note("lose {", absl::StrJoin(lost, " "), "}",
-         others_are_down ? " while the others are down" : "");
+    // That matters most if the lost volumes are a quorum.
+    const bool others_are_down =
+        random_.Chance(1, 3) || (!LeavesQuorum(lost) && random_.Child(1).Chance(1, 2));
+    Note("lose {", NumbersOf(lost), "}", others_are_down ? " while the others are down" : "");
     AwaitBackups();
     Kill(others_are_down ? AllBut({}) : lost);
     for (const std::size_t i : lost) {
@@ -437,7 +443,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     Observe(lost, may_serve);
     for (const std::size_t i : lost) {
       if (!uses_chart_ && !may_bootstrap && Node(i).disk().Exists(kVolumeState)) {
-        Fail(kOneClusterServes, "machine ", i,
+        Fail(kOneClusterServes, "machine ", i + 1,
              " has bootstrapped, but can find a member or a backup");
       }
     }
@@ -477,7 +483,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
   }
 
   bool RevertVolumes(const Subset& reverted) {
-    Note("revert {", absl::StrJoin(reverted, " "), "}");
+    Note("revert {", NumbersOf(reverted), "}");
     const bool was_quorum = 2 * reverted.size() > saved_.size();
     if (was_quorum || !LeavesQuorum(reverted)) {
       EndModel();
@@ -503,7 +509,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
   // All volumes are reverted, and later some are restored from the abandoned history. Both histories have the same terms.
   bool MixTwoHistories(const Subset& abandoned) {
     const Subset all = AllBut({});
-    Note("revert all, then give {", absl::StrJoin(abandoned, " "), "} the abandoned history");
+    Note("revert all, then give {", NumbersOf(abandoned), "} the abandoned history");
     const auto continue_and_copy = [&](Duration pause, std::uint64_t writes) {
       Restart(all);
       RunFor(pause);
@@ -533,7 +539,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
   }
 
   bool CorruptVolumes(const Subset& corrupt) {
-    Note("corrupt {", absl::StrJoin(corrupt, " "), "}");
+    Note("corrupt {", NumbersOf(corrupt), "}");
     for (const std::size_t i : corrupt) {
       Node(i).Kill();
       CorruptLog(Node(i));
@@ -548,7 +554,8 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     Observe(corrupt, /*may_bootstrap=*/false);
     for (const std::size_t i : corrupt) {
       if (!Node(i).disk().Exists(kVolumeState)) {
-        Fail("join", "machine ", i, " moved its files aside, but no leader can have accepted it");
+        Fail("join", "machine ", i + 1,
+             " moved its files aside, but no leader can have accepted it");
       }
     }
     return false;
@@ -559,7 +566,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     if (!has_backups_ || !uses_chart_ || size_ < 3) {
       return true;
     }
-    Note("restore a backup on machine 0");
+    Note("restore a backup on machine 1");
     AwaitBackups();
     SimNode& node = Node(0);
     node.Kill();
@@ -601,7 +608,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
   void AwaitBackups() {
     for (std::size_t i = 0; has_backups_ && i < size_; ++i) {
       if (!Await(Seconds(120), [&] { return BackupOf(i).has_value(); })) {
-        Fail(kOneClusterServes, "machine ", i, " should have a backup, but has none");
+        Fail(kOneClusterServes, "machine ", i + 1, " should have a backup, but has none");
       }
     }
   }
@@ -618,7 +625,8 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
   std::string Describe(std::size_t number) {
     const std::optional<std::string> value = Get(Node(number));
     const std::string& exit = Node(number).stop_reason();
-    return absl::StrCat("machine ", number, value ? " returns '" + *value + "'" : " does not serve",
+    return absl::StrCat("machine ", number + 1,
+                        value ? " returns '" + *value + "'" : " does not serve",
                         exit.empty() ? "" : ", and has exited with: " + exit);
   }
 
@@ -642,7 +650,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
       OfflineDrill copy(Node(number).disk(), random_.Child(1), FailureOf("join"));
       if (const auto plan = server::PlanRecovery(copy.files(), options);
           plan.ok() && plan->keys == 0) {
-        Fail("join", "a recovery from machine ", number,
+        Fail("join", "a recovery from machine ", number + 1,
              " during its repair would yield an empty cluster");
       }
       RunFor(Milliseconds(1 << 2 * i));
@@ -719,7 +727,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
       CheckIntact(harmed);
       for (const std::size_t i : harmed) {
         if (!may_bootstrap && Get(Node(i)) == "") {
-          Fail(kOneClusterServes, "machine ", i,
+          Fail(kOneClusterServes, "machine ", i + 1,
                " serves an empty cluster, but can find "
                "a member or a backup");
         }
@@ -749,7 +757,7 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     RunFor(grace);
     for (std::size_t i = 0; i < size_; ++i) {
       if (Get(Node(i)).value_or(value_) != value_) {
-        Fail(kOneClusterServes, Describe(i), ", but machine ", *first, " has acknowledged '",
+        Fail(kOneClusterServes, Describe(i), ", but machine ", *first + 1, " has acknowledged '",
              value_, "'");
       }
     }

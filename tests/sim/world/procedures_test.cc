@@ -60,6 +60,26 @@ const story::Event* FindEvent(const std::vector<story::Event>& events, const std
   return found == events.end() ? nullptr : &*found;
 }
 
+TEST(ProceduresTest, ASourceWithoutAQuorumReturnsAfterTheFaults) {
+  RunResult result;
+  TraceOfLines(R"(
+at 0 start-cluster cluster=2
+at 3 standby-follow cluster=2 for=2
+at 4 crash node=1 for=forever
+at 4 crash node=2 for=forever
+at 6 standby-promote cluster=2 for=3
+op 30 client=0 put keys=1 cluster=2
+)",
+               &result);
+  EXPECT_EQ(result.probes.Of(Probe::kStandbyPromoted), 1U);
+  EXPECT_EQ(result.probes.Of(Probe::kLivenessPhaseBegan), 1U);
+}
+
+TEST(ProceduresTest, AnAccidentOfVolumesNeedsADeployedCluster) {
+  EXPECT_THAT(ErrorOfLines("at 0 start-cluster cluster=2\nat 1 grow cluster=2\n"),
+              HasSubstr("only deploy creates"));
+}
+
 TEST(ProceduresTest, TheStandbyTakesOverAndMeetsFaultsAndTheLivenessPhase) {
   RunResult result;
   const auto events = TraceOfLines(absl::StrCat(kSwitchoverLines, R"(
