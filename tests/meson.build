@@ -94,6 +94,8 @@ test('counting', debian_python, args : [pytest_args, files('repo/counting_test.p
 test('build progress', debian_python, args : [pytest_args, files('repo/build_progress_test.py')],
   protocol : 'tap', timeout : 480)
 
+test('coverage', debian_python, args : [pytest_args, files('repo/coverage_test.py')], protocol : 'tap', timeout : 480)
+
 test('docs', debian_python, args : [pytest_args, files('repo/docs_test.py')], protocol : 'tap', timeout : 480)
 
 test('mutation sites', debian_python, args : [pytest_args, files('repo/mutation_sites_test.py')],
