@@ -12,6 +12,7 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
+#include "server/node/datadir/sealed_text.h"
 #include "server/node/datadir/wal_directory.h"
 #include "server/node/membership/identity.h"
 #include "storage/status.h"
@@ -26,7 +27,24 @@ constexpr Duration kPortHandoverMax = Seconds(1);
 constexpr char kForcedName[] = "forced";
 
 std::string ForcedMarkOf(ClusterId cluster) {
-  return absl::StrCat("cluster ", cluster.value, "\n");
+  return Seal(absl::StrCat("cluster ", cluster.value, "\n"));
+}
+
+// Fails if that is uncertain: a second recovery would drop the members that were added since, and their writes.
+absl::StatusOr<bool> WasForced(FileSystem& files, const std::filesystem::path& directory) {
+  if (!MayExist(files, directory / kForcedName)) {
+    return false;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string mark, ReadFile(files, directory / kForcedName));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string members,
+                            ReadFile(files, directory / kMemberFileName));
+  const std::optional<MemberFile> known = ParseMemberFile(members);
+  if (!known || !Unseal(mark)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat((directory / (known ? kForcedName : kMemberFileName)).string(),
+                     ": corrupt, so the flag may have acted already: start once without it"));
+  }
+  return mark == ForcedMarkOf(known->cluster);
 }
 
 absl::Status CheckOthersAreLost(Launcher& launcher, const Settings& settings,
@@ -55,15 +73,14 @@ absl::StatusOr<std::unique_ptr<BootstrapPorts>> ForceNewCluster(Launcher& launch
   const Host host = launcher.host();
   EventLog* const log = &launcher.log();
   const std::filesystem::path directory = settings.data_dir;
-  const bool is_unfinished = MayExist(host.files, directory / kRecoveryMarkerName);
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_unfinished,
+                            Exists(host.files, directory / kRecoveryMarkerName));
   if (!is_unfinished && !MayExist(host.files, directory / kMemberFileName)) {
     return nullptr;  // without data, or recovered and not started since
   }
-  if (!is_unfinished && MayExist(host.files, directory / kForcedName)) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::string mark,
-                              ReadFile(host.files, directory / kForcedName));
-    const std::optional<MemberFile> known = ReadMemberFile(host.files, directory, log);
-    if (known && mark == ForcedMarkOf(known->cluster)) {
+  if (!is_unfinished) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool was_forced, WasForced(host.files, directory));
+    if (was_forced) {
       log->Write(LogLevel::kWarning, "new-cluster-not-forced",
                  {Field("reason",
                         "--force-new-cluster acts only once: remove it. To use it again, "

@@ -93,7 +93,9 @@ absl::Status PrepareDataDirectory(Launcher& launcher, const Settings& settings) 
       !found.ok() && !absl::IsNotFound(found)) {
     return absl::FailedPreconditionError(absl::StrCat("data-dir: ", found.message()));
   }
-  if (MayExist(host.files, directory / kRecoveryMarkerName)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_recovering,
+                            Exists(host.files, directory / kRecoveryMarkerName));
+  if (is_recovering) {
     if (!ForcesNewCluster(settings)) {
       return absl::FailedPreconditionError(absl::StrCat(
           settings.data_dir, ": 'lockstepctl recover' was interrupted: run it again to finish"));
