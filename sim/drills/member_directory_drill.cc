@@ -1,7 +1,7 @@
 // Tests what etcd's operators do to member/ (server/node/datadir/member_directory.h): they delete it, replace it with a
 // restore, and put it or a copy back, even after an interrupted start. Each start must follow the table in that header,
 // and must never delete data. They also change, lose and move wal-dir (wal_directory.h): the log must follow that
-// setting, and never roll back.
+// setting, and never roll back. Other runs begin with the files of an earlier release, or use --force-new-cluster.
 
 #include <algorithm>
 #include <cstddef>
@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -37,7 +38,8 @@ constexpr char kDataDir[] = "/data";
 constexpr char kMember[] = "/data/member";
 constexpr char kInside[] = "/data/member/lockstep";
 constexpr char kLink[] = "/data/member/lockstep/member-link";
-constexpr char kMembers[] = "/data/member/lockstep/members";
+constexpr char kOldLink[] = "/data/member-link";
+constexpr char kOldJoinRecord[] = "/data/join";
 
 // Arguments of OfflineDrill::Interrupt().
 constexpr std::uint64_t kStopSteps = 8;
@@ -46,6 +48,7 @@ constexpr std::uint64_t kMoveFilesSteps = 60;
 constexpr std::uint64_t kMoveLogSteps = 38;
 constexpr std::uint64_t kNewDataSteps = 120;
 constexpr std::uint64_t kImportSteps = 135;
+constexpr std::uint64_t kForceSteps = 130;
 
 // The format is described in server/node/etcd_files/restored_wal.h. Field numbers are those of etcd's messages.
 class WalWriter {
@@ -145,8 +148,12 @@ Dataset DatasetOf(const storage::Identity& identity, Incarnation incarnation,
 }
 
 struct ExpectEmpty {};
-// The data that the node must start with: none, an index into datasets_, or a restore.
-using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore>;
+// A new cluster of one, with the data of the last start. Its key has `value`.
+struct ExpectRecovered {
+  std::string value;
+};
+// The data that the node must start with: none, an index into datasets_, a restore or a recovery.
+using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore, ExpectRecovered>;
 
 class MemberDirectoryDrill : public OfflineDrill {
  public:
@@ -216,6 +223,69 @@ class MemberDirectoryDrill : public OfflineDrill {
     NoteStep("the error's advice followed");
     Remove(refusal().substr(refusal().rfind(' ') + 1));
     StartUntilDone(current_, kRelinkSteps);
+    CheckNothingIsDeleted();
+  }
+
+  // Earlier releases kept the files beside member/. From 0.3 on, they linked the two.
+  void RunUpgrade() {
+    DrawWalDirectory();
+    NoteStep("first start");
+    TryStart(ExpectEmpty());
+    const std::size_t old = current_;
+    Check(server::MoveOutOfMember(files(), kDataDir));
+    const bool is_linked = random().Chance(2, 3);
+    NoteStep(is_linked ? "files as of release 0.5" : "files as of release 0.2");
+    if (is_linked) {
+      const server::MemberLink link{.id = 1 + random().Below(1000)};
+      Check(server::WriteLink(files(), kOldLink, link));
+      Check(server::WriteLink(files(), std::filesystem::path(kMember) / server::kPlaceholderFile,
+                              link));
+    }
+    Expected expected = old;
+    if (const std::uint64_t change = random().Below(3); change != 0) {
+      Move(kMember, Saved(old));
+      NoteStep(change == 1 ? "deleted" : "restored");
+      const Expected changed = change == 1 ? Expected() : WriteRestore(kMember);
+      if (is_linked) {
+        expected = changed;
+      } else if (change == 2) {
+        ExpectRefusal();
+        NoteStep("the restore is older than the data");
+        disk().Replace(kOldJoinRecord, disk().Content(kOldJoinRecord));
+      }
+    }
+    StartUntilDone(expected, std::holds_alternative<std::size_t>(expected)
+                                 ? kMoveFilesSteps
+                                 : kMoveFilesSteps + kImportSteps);
+    TryStart(current_);  // on a full disk, the files may have stayed
+    if (current_ != old) {
+      NoteStep("placeholder put back");
+      Move(kMember, Saved(current_));
+      Move(Saved(old), kMember);
+      ExpectRefusal();
+    }
+    CheckNothingIsDeleted();
+  }
+
+  // --force-new-cluster must act if the member has peers, and the previous start did not have the flag.
+  void RunForced() {
+    DrawWalDirectory();
+    NoteStep("first start, on a restore");
+    const EtcdRestore restore = WriteRestore(kMember);
+    TryStart(restore);
+    for (int starts = 0; starts < 3; ++starts) {
+      const bool forces = random().Chance(3, 4);
+      const bool had_flag = std::exchange(flags_.etcd->forces_new_cluster, forces);
+      NoteStep(forces ? "with --force-new-cluster" : "without the flag");
+      adds_peer_ = random().Chance(2, 3);
+      if (forces && !had_flag && has_peers_) {
+        StartUntilDone(ExpectRecovered{restore.value}, kForceSteps);
+      } else {
+        StartWithReadErrors();
+        StartUntilDone(current_, kRelinkSteps);
+      }
+    }
+    StartWithFlippedReads();
     CheckNothingIsDeleted();
   }
 
@@ -395,6 +465,34 @@ class MemberDirectoryDrill : public OfflineDrill {
     TryStart(expected);
   }
 
+  // A fault of a stat() or a read may end a start, but must not change which data the node has.
+  void StartWithFault(const DiskFault& fault) {
+    disk().Arm(fault);
+    if (const std::optional<OpenedNode> node = Start(flags_)) {
+      CheckDataset(*node, current_);
+      disk().KillProcess();
+    }
+    CutPower(CrashMode::kKeepAll);
+  }
+
+  void StartWithReadErrors() {
+    constexpr std::uint64_t kEarlyReads = 60;
+    for (int starts = 0; starts < 4; ++starts) {
+      StartWithFault({.kinds = {OperationKind::kStat, OperationKind::kRead},
+                      .nth = 1 + random().Below(kEarlyReads)});
+    }
+  }
+
+  // Flips a bit in the first read of each file other than the databases.
+  void StartWithFlippedReads() {
+    for (const std::string& name : NamesIn(kInside)) {
+      if (name.find(".db") == std::string::npos && !name.starts_with("before-recovery")) {
+        StartWithFault(
+            {.kinds = {OperationKind::kRead}, .wrong_bit = random().Next(), .file = name.c_str()});
+      }
+    }
+  }
+
   // Ends the last run with a clean stop instead of a crash. Returns false if that fails.
   bool Stop() {
     if (random().Chance(1, 3)) {
@@ -470,6 +568,18 @@ class MemberDirectoryDrill : public OfflineDrill {
              (restore->hosts.size() + 1) / 2, " of ", restore->hosts.size(),
              " at 'm:2380' in cluster ", restore->cluster & INT64_MAX);
       }
+    } else if (const auto* recovered = std::get_if<ExpectRecovered>(&expected)) {
+      const Dataset& old = datasets_[current_];
+      const std::optional<kv::KeyValue> key =
+          stored.machine ? stored.machine->Find(EtcdRestore::kKey) : std::nullopt;
+      const raft::Membership& members = stored.image.membership.membership;
+      if (!key || key->value.view() != recovered->value || found.applied <= old.applied ||
+          found.identity.cluster == old.identity.cluster || members.members.size() != 1 ||
+          !members.IsVoter(old.identity.node)) {
+        Fail("the node started with ", found.ToString(), " and the configuration (",
+             raft::ToText(members),
+             "), but must be the only member of a new cluster with the data of ", old.ToString());
+      }
     } else if (found.term != Term() || found.applied != Index()) {
       Fail("the node started at term ", found.term, " and index ", found.applied,
            ", but must start empty");
@@ -509,11 +619,23 @@ class MemberDirectoryDrill : public OfflineDrill {
     write.hard_state = raft::HardState{dataset.term, {}};
     Check(node.files.store.log().Save({&write, 1}));
     kv::Machine& data = *node.data();
-    data.Apply({dataset.applied, dataset.term, data.time(), raft::EntryKind::kNoOp, {}});
+    raft::Entry entry{dataset.applied, dataset.term, data.time(), raft::EntryKind::kNoOp, {}};
+    if (raft::Membership grown = data.membership().membership;
+        adds_peer_ && grown.members.size() == 1) {
+      grown.members[grown.next_id] = {
+          .voter = true, .peer_address = "z:2380", .client_address = {}};
+      grown.next_id = grown.next_id.Next();
+      entry.kind = raft::EntryKind::kMembership;
+      entry.payload = Bytes(raft::EncodeMembership(grown));
+    }
+    data.Apply(entry);
+    has_peers_ = data.membership().membership.members.size() > 1;
     Check(node.files.store.state().Apply(data.TakeDelta()));
     const server::MemberFile members{dataset.identity.cluster, dataset.identity.node,
                                      data.membership().membership};
-    Check(server::ReplaceFile(files(), kMembers, server::ToText(members)));
+    Check(server::ReplaceFile(
+        files(), std::filesystem::path(node.settings.data_dir) / server::kMemberFileName,
+        server::ToText(members)));
   }
 
   // ---- INVARIANT 1
@@ -523,6 +645,12 @@ class MemberDirectoryDrill : public OfflineDrill {
     std::vector<std::string> directories = {kInside};
     for (std::size_t i = 0; i < datasets_.size(); ++i) {
       directories.push_back(Saved(i) + "/lockstep");
+    }
+    for (const auto& [parent, prefix] :
+         {std::pair(+kDataDir, "replaced-"), std::pair(+kInside, "before-recovery-")}) {
+      for (const std::string& name : server::NamesWithPrefix(files(), parent, prefix)) {
+        directories.push_back(absl::StrCat(parent, "/", name));
+      }
     }
     std::vector<Dataset> missing = datasets_;
     for (const std::string& directory : directories) {
@@ -538,7 +666,8 @@ class MemberDirectoryDrill : public OfflineDrill {
     }
     if (!missing.empty()) {
       Fail("the data of incarnation ", missing.front().incarnation, " at index ",
-           missing.front().applied, " is gone, but must be in use or in a saved member/");
+           missing.front().applied,
+           " is gone, but must be in use, set aside or in a saved member/");
     }
   }
 
@@ -548,6 +677,8 @@ class MemberDirectoryDrill : public OfflineDrill {
   std::vector<Dataset> datasets_;
   std::size_t current_ = 0;
   std::string link_before_write_;
+  bool adds_peer_ = false;  // whether the cluster grows while a lone member runs
+  bool has_peers_ = false;
 };
 
 }  // namespace
@@ -556,6 +687,8 @@ void RunMemberDirectoryDrill(Random random) {
   MemberDirectoryDrill(random, /*changes_wal_dir=*/false).Run();
   MemberDirectoryDrill(random.Child(2), /*changes_wal_dir=*/true).Run();
   MemberDirectoryDrill(random.Child(3), /*changes_wal_dir=*/false).RunWithCopy();
+  MemberDirectoryDrill(random.Child(4), /*changes_wal_dir=*/false).RunUpgrade();
+  MemberDirectoryDrill(random.Child(5), /*changes_wal_dir=*/false).RunForced();
 }
 
 }  // namespace lockstep::sim

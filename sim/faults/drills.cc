@@ -118,7 +118,8 @@ std::vector<FaultRow> DrillFaults() {
                true, "variant", BackUpAndRestore),
       DrillRow(FaultKind::kReplaceMember, "replace-member-directory",
                "`member/` is deleted, restored by `etcdutl` or put back, and `wal-dir` is changed, "
-               "lost or moved, also during a start.",
+               "lost or moved, also during a start. Other starts have the files of an earlier "
+               "release, or `--force-new-cluster`.",
                false, "variant", ReplaceMemberDirectory),
       DrillRow(FaultKind::kCleanStop, "clean-stop",
                "a copy of the node stops cleanly, and starts without a leader.", true, "variant",
