@@ -1,16 +1,19 @@
 // Tests `lockstepctl recover --salvage` on a copy of a node's files with a flipped bit. Each key must be intact or
-// reported as lost, users and leases must be unchanged, and nothing may be lost without the flag.
+// reported as lost, users and leases must be unchanged, and nothing may be lost without the flag. A second run first
+// appends transactions that depend on the corrupt values to the log.
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "core/kv/codec.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/recovered_state.h"
@@ -19,6 +22,7 @@
 #include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
 #include "storage/node_store.h"
+#include "storage/recovery.h"
 #include "storage/sqlite/sqlite.h"
 
 namespace lockstep::sim {
@@ -33,6 +37,14 @@ class SalvageDrill : public OfflineDrill {
         identity_(identity),
         options_(std::move(options)),
         state_path_((options_.data_dir / "state.db").string()) {}
+
+  // `intact` is the data after the last entry.
+  void RunWithLongerLog(const kv::Image& intact) {
+    if (options_.state_machine == nullptr && AppendTransactions(intact.summary)) {
+      hits_only_values_ = true;
+      Run(ReadData());
+    }
+  }
 
   void Run(const kv::Image& intact) {
     if (!OpenStore(options_.data_dir, identity_).ok()) {
@@ -83,6 +95,78 @@ class SalvageDrill : public OfflineDrill {
   }
 
  private:
+  kv::Image ReadData() {
+    storage::NodeFiles locked = Check(LockFiles(options_.data_dir, identity_));
+    return Check(storage::ReadLastState(&locked, options_.data_dir)).image;
+  }
+
+  // Returns false if the checkpoint has no keys, or if the log does not end at `last`.
+  bool AppendTransactions(const kv::Summary& last) {
+    absl::StatusOr<storage::NodeStore> store = OpenStore(options_.data_dir, identity_);
+    if (!store.ok()) {
+      return false;
+    }
+    const StoredState stored = store->TakeStored();
+    const raft::DurableState& log = stored.log;
+    const raft::LogPosition end =
+        log.entries.empty() ? log.base
+                            : raft::LogPosition{log.entries.back().index, log.entries.back().term};
+    const Keys checkpoint = KeysOf(ContentsOf(stored.image));
+    if (checkpoint.empty() || end != raft::LogPosition{last.applied_index, last.applied_term}) {
+      return false;
+    }
+    std::vector<kv::Put> pairs = {{"w1", "new"}, {"w2", ""}};
+    for (int i = 0; i < 3; ++i) {
+      const auto& [key, key_value] = *std::next(
+          checkpoint.begin(), static_cast<std::ptrdiff_t>(random().Below(checkpoint.size())));
+      pairs.push_back({key, key_value ? std::string(key_value->value.view()) : ""});
+    }
+    raft::Write write;
+    write.id = {1};
+    for (std::uint64_t count = 1 + random().Below(8); write.entries.size() < count;) {
+      write.entries.push_back(
+          {{end.index.value + 1 + write.entries.size()},
+           end.term,
+           last.time,
+           raft::EntryKind::kCommand,
+           kv::EncodeCommand(kv::Transact{.transaction = DrawTransaction(pairs, /*nests=*/true)},
+                             kv::Credentials::Member())});
+    }
+    Check(store->log().Save({&write, 1}));
+    return true;
+  }
+
+  // Uses only the keys and values of `pairs`, so that transactions depend on each other.
+  kv::Transaction DrawTransaction(const std::vector<kv::Put>& pairs, bool nests) {
+    const auto any = [&]() -> const kv::Put& { return pairs[random().Below(pairs.size())]; };
+    kv::Transaction transaction;
+    for (std::uint64_t left = random().Below(3); left > 0; --left) {
+      const kv::Put& compared = any();
+      transaction.conditions.push_back(
+          {.key = compared.key,
+           .target = random().Chance(3, 4) ? kv::Target::kValue : kv::Target::kVersion,
+           .comparison = static_cast<kv::Comparison>(random().Between(1, 4)),
+           .value = random().Chance(2, 3) ? compared.value : any().value,
+           .end = random().Chance(1, 6) ? any().key : ""});
+    }
+    for (auto* const branch : {&transaction.then, &transaction.otherwise}) {
+      for (std::uint64_t left = random().Below(3); left > 0; --left) {
+        const std::string& key = any().key;
+        if (const std::uint64_t kind = random().Below(8); kind == 0) {
+          branch->emplace_back(kv::Delete{key});
+        } else if (kind == 1) {
+          branch->emplace_back(kv::DeleteRange{{key, any().key}});
+        } else if (kind == 2 && nests) {
+          branch->emplace_back(kv::Nested{{DrawTransaction(pairs, /*nests=*/false)}});
+        } else {
+          branch->emplace_back(
+              kv::Put{.key = key, .value = kind < 5 ? "" : any().value, .keeps_value = kind < 5});
+        }
+      }
+    }
+    return transaction;
+  }
+
   // Returns a prefix of each compressed block of values. The rest may be on other pages.
   std::vector<std::string> ValueBlocks() {
     const auto connection = Check(storage::Connection::Open(state_path_, files().vfs(),
@@ -107,7 +191,8 @@ class SalvageDrill : public OfflineDrill {
     std::string bytes = disk().Content(state_path_);
     const std::string block = blocks.empty() ? "" : blocks[random().Below(blocks.size())];
     const std::size_t found = block.empty() ? std::string::npos : bytes.find(block);
-    const bool is_in_value = found != std::string::npos && random().Chance(1, 2);
+    const bool is_in_value =
+        found != std::string::npos && (hits_only_values_ || random().Chance(1, 2));
     std::size_t at = random().Below(bytes.size());
     if (is_in_value) {
       at = found + random().Below(block.size());
@@ -205,13 +290,15 @@ class SalvageDrill : public OfflineDrill {
   const storage::Identity identity_;
   server::RecoverOptions options_;
   const std::string state_path_;
+  bool hits_only_values_ = false;
 };
 
 }  // namespace
 
 void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
                      server::RecoverOptions options, const kv::Image& intact, Random random) {
-  SalvageDrill(identity, disk, std::move(options), random).Run(intact);
+  SalvageDrill(identity, disk, options, random).Run(intact);
+  SalvageDrill(identity, disk, std::move(options), random.Child(2)).RunWithLongerLog(intact);
 }
 
 }  // namespace lockstep::sim
