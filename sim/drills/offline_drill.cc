@@ -116,6 +116,17 @@ void OfflineDrill::SetUnixTime(Duration time) {
   process.wall_clock_error = process.wall_clock_error + (time - process.UnixTime());
 }
 
+std::optional<std::uint64_t> OfflineDrill::DrawUnixTime() {
+  constexpr std::int64_t k2025 = 1'735'689'600;
+  constexpr std::int64_t kDay = 24 * 3600;
+  // No drill lasts half a day, so the clock stays on its side of both limits.
+  const std::int64_t days = random_.Child(0).Between(-5 * 365, 45 * 365);
+  const std::int64_t seconds = days * kDay + random_.Child(1).Between(0, kDay / 2);
+  SetUnixTime(Seconds(k2025 + seconds));
+  return days >= 0 && days < 40 * 365 ? std::optional(static_cast<std::uint64_t>(seconds))
+                                      : std::nullopt;
+}
+
 std::vector<std::string> OfflineDrill::NamesIn(const std::filesystem::path& directory) {
   return files().ListDirectory(directory).value_or(std::vector<std::string>());
 }

@@ -70,6 +70,9 @@ class OfflineDrill {
   Random& random() { return random_; }
   // Sets the wall clock of the operator's commands.
   void SetUnixTime(Duration time);
+  // Sets it to a random time from 2020 to 2070. Returns the whole seconds since 2025, or nullopt if the product must not
+  // believe that clock (docs/data-model.md). Moves no other random choice.
+  std::optional<std::uint64_t> DrawUnixTime();
 
   // Returns an empty list if `directory` cannot be read.
   std::vector<std::string> NamesIn(const std::filesystem::path& directory);

@@ -94,6 +94,7 @@ class RecoveryDrill : public OfflineDrill {
     if (salvage_random_.Chance(1, 2)) {
       RunSalvageDrill(identity_, disk(), Options(), old_.image, salvage_random_);
     }
+    clock_seconds_ = DrawUnixTime();
     RecoverUntilDone();
     CutPower(CrashMode::kDropAll);
     CheckDirectory();
@@ -275,6 +276,7 @@ class RecoveryDrill : public OfflineDrill {
     }
     LoadValues(started);
     CheckData(*started.data());
+    CheckRevision(started.data()->revision());
     CheckLeases(*started.data());
     const raft::Membership& members = started.data()->membership().membership;
     if (members.members.size() != 1 || members.Find(node_) == nullptr ||
@@ -292,6 +294,22 @@ class RecoveryDrill : public OfflineDrill {
             .machines = random().Chance(1, 3) ? 3U : 1U,
             .last_copied = old_.revision,
             .revision = started.data()->revision()};
+  }
+
+  // The rule of "Skipped revisions" in docs/data-model.md.
+  void CheckRevision(Revision revision) const {
+    constexpr std::uint64_t kSkipped = 100'000'000'000;
+    constexpr std::uint64_t kPerSecond = 40'000;
+    constexpr std::uint64_t kDrillSecondsMax = 3600;
+    const std::uint64_t last = old_.image.summary.revision.value;
+    const std::uint64_t by_clock = clock_seconds_ ? kSkipped + kPerSecond * *clock_seconds_ : 0;
+    const std::uint64_t lowest = by_clock > last ? by_clock : last + kSkipped;
+    const std::uint64_t highest =
+        lowest + (by_clock > last ? kPerSecond * kDrillSecondsMax : kSkipped);
+    if (revision.value < lowest || revision.value > highest) {
+      Fail("the new cluster begins at revision ", revision, ", but the clock and the old revision ",
+           last, " give one from ", lowest, " to ", highest);
+    }
   }
 
   // Each lease keeps its keys. Its holder may have renewed it at members that are lost.
@@ -368,6 +386,7 @@ class RecoveryDrill : public OfflineDrill {
   storage::LastState old_;
   kv::Contents old_contents_;
   std::map<std::string, kv::KeyValue> old_keys_;  // excludes deleted keys
+  std::optional<std::uint64_t> clock_seconds_;    // of DrawUnixTime()
   Index old_last_index_;                          // last index in the old files
   bool has_gap_ = false;                          // the old log begins after the old state ends
 };

@@ -82,6 +82,7 @@ class RestoreDrill : public OfflineDrill {
            ", but its member had applied revision ", at_least, " before the request");
     }
     DrawOptions();
+    const std::optional<std::uint64_t> clock_seconds = DrawUnixTime();
     TryCorruptFile();
     TryUncheckedFile();
     TryInvalidOptions();
@@ -97,6 +98,11 @@ class RestoreDrill : public OfflineDrill {
     CheckDirectory();
     OpenedNode node = StartOrFail("the restored node", flags_);
     CheckData(node);
+    // Clients such as Patroni avoid a member whose term is below one that they have seen.
+    if (const Term term = node.files.stored.log.hard_state.current_term;
+        term.value < clock_seconds.value_or(0)) {
+      Fail("the restored node has term ", term, ", but must have one for each second since 2025");
+    }
     if (random().Chance(1, 3)) {
       CompareOrigins(std::move(buckets), node.files.stored.image.membership.membership.origin);
     }
@@ -468,6 +474,7 @@ class RestoreDrill : public OfflineDrill {
     server::RestoreOptions options = options_;
     options.identity.node = id;
     options.caller_holds_lock = false;
+    other->DrawUnixTime();  // the members begin in different terms
     other->Check(RunRestore(*other, std::move(file), options));
     return other;
   }
