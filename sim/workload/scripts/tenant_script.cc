@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "net/proto/limits.pb.h"
 #include "server/node/rpc/method_table.h"
@@ -81,6 +82,23 @@ void WatchUpToTheLimit(User& user, ApiClient& tenant) {
   }
 }
 
+// The leader admits each put before the earlier ones are applied. The model checks the outcome of each entry.
+void PutConcurrently(User& user, ApiClient& tenant) {
+  const NodeId member = user.DrawMember();
+  std::vector<std::unique_ptr<net::CallStream>> calls(2 + user.random.Below(4));
+  for (std::unique_ptr<net::CallStream>& call : calls) {
+    pb::PutRequest put;
+    put.set_key(user.DrawKey());
+    put.set_value(user.UniqueValue());
+    call = tenant.Open(member, methods::kPut.path);
+    call->Write(put.SerializeAsString());
+  }
+  const Instant deadline = user.Deadline();
+  for (const std::unique_ptr<net::CallStream>& call : calls) {
+    call->Read(deadline);
+  }
+}
+
 }  // namespace
 
 void ActAsTenant(User& user) {
@@ -115,6 +133,16 @@ void ActAsTenant(User& user) {
       user.OneIn(2) ? GrantTenantKeys(user, root) : GrantTenantRole(user, root, DrawRoleName(user));
     } else {
       CallGenerated(user, root, DrawMethod(user, {{"Limits/", 1}}));
+    }
+  }
+  // Limits must also hold for concurrent calls, for further tokens and for all other methods.
+  for (std::uint64_t left = user.random.Below(4); left > 0; --left) {
+    if (user.OneIn(3)) {
+      PutConcurrently(user, tenant);
+    } else if (user.OneIn(2)) {
+      CallAnyMethod(user, tenant);
+    } else if (!tenant.LogIn(TenantName(user), "usual")) {
+      tenant.UseCertificate(TenantName(user));
     }
   }
   // Some stay, for restarts, snapshots and restores.
