@@ -3,7 +3,9 @@
 
 #include <algorithm>
 #include <initializer_list>
+#include <vector>
 
+#include "core/base/buggify.h"
 #include "sim/base/pick.h"
 #include "sim/plan/generate/draft.h"
 
@@ -23,6 +25,7 @@ class Focus {
     settings_.fault_phase_us = 24 * timeout_;
     static constexpr void (Focus::*kFocuses[])() = {&Focus::SnapshotsUnderReaders,
                                                     &Focus::SnapshotWhileIdle,
+                                                    &Focus::SnapshotsOnFullDisks,
                                                     &Focus::InterleavedSlices,
                                                     &Focus::Divergence,
                                                     &Focus::InterruptedUpgrade,
@@ -121,6 +124,17 @@ class Focus {
       plan_.Add(kOneWay, turn * timeout_, 1, 2 * timeout_).group = std::uint64_t{1} << (node - 1);
       plan_.Add(kIsolate, turn * timeout_, node, 3 * timeout_).trigger = Probe::kCheckpointStored;
       Load({Action::kPut}, turn == 18 ? 4 : 1, turn, turn + 1);
+    }
+  }
+
+  // A follower rejects chunks for lack of space, perhaps after it has unloaded its data for the last one.
+  void SnapshotsOnFullDisks() {
+    SnapshotsUnderReaders();
+    settings_.snapshot_part_bytes = Pick(random_, {100, 1 << 20});
+    settings_.buggify |= 1 << static_cast<int>(BuggifyPoint::kUnloadData);
+    for (const Fault& absence : std::vector(plan_.faults)) {
+      Fault& shortage = plan_.Add(kDiskShort, absence.at.ns / 1000, absence.node, Time(2, 5));
+      shortage.amount = settings_.page_bytes * Pick(random_, {32, 64, 128}) / 1024;
     }
   }
 
