@@ -28,7 +28,10 @@ void DigestExchange::Receive(const raft::Message& message, const raft::Node& nod
     return;
   }
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);
-  if (append != nullptr && message.from == node.leader()) {
+  // A delayed message must neither revive a dispute nor end one.
+  if (append != nullptr && message.from == node.leader() &&
+      std::pair(message.term, append->round) >= heard_) {
+    heard_ = {message.term, append->round};
     disputed_ = append->disputed;
   }
   if (message.state.index == Index()) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/kv/machine/machine.h"
@@ -49,6 +50,7 @@ class DigestExchange {
   Term reports_term_;         // the term in which followers reported
   raft::StateDigest agreed_;  // the quorum's digest, which this leader sends
   Index disputed_;
+  std::pair<Term, std::uint64_t> heard_;  // the leader's latest term and round
   Index idle_at_;  // the applied index, unchanged since idle_since_
   Instant idle_since_;
 };

@@ -171,6 +171,15 @@ class Focus {
     plan_.Add(kCrash, at_us, 2, timeout_);
     plan_.Add(kCrash, at_us, 3, timeout_ * Pick(random_, {1, 10}));
     Load({Action::kPut}, 60);
+    // Some requests are served during the dispute, and the others must be refused.
+    Load({Action::kGet, Action::kEtcdKv, Action::kEtcdLease, Action::kEtcdInspect,
+          Action::kLibraryWrite},
+         12);
+    if (random_.Chance(1, 2)) {
+      settings_.auth = 1;
+      Load({Action::kAuthAdmin}, 10, 2, 5);
+      Load({Action::kAuthUser}, 30);
+    }
   }
 
   void InterruptedUpgrade() {
