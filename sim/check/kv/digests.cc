@@ -1,8 +1,10 @@
 // Replicas compare their digests, and report exactly the differences that exist.
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "sim/check/checker.h"
@@ -40,9 +42,9 @@ class MismatchChecker : public Checker {
 
   void MessageDone(const SimNode& node, const raft::Message& message) override {
     const Replica& replica = node.replica();
-    if (judge_.HasSeenAlteredData() && message.term == RaftOf(node).current_term() &&
-        IsAddressedTo(node, message) && !IsForeign(node, message) &&
-        !node.driver().has_pending_effects() && !node.crash_is_due() &&
+    if (judge_.HasSeenAlteredData() && !WasOvertaken(node, message) &&
+        message.term == RaftOf(node).current_term() && IsAddressedTo(node, message) &&
+        !IsForeign(node, message) && !node.driver().has_pending_effects() && !node.crash_is_due() &&
         ((ReportsMismatch(message) && RaftOf(node).leader() == message.from) ||
          RevealsMismatch(replica, node.config(), message)) &&
         replica.GetStatus({}).inconsistency.empty()) {
@@ -64,6 +66,20 @@ class MismatchChecker : public Checker {
                      "stopped as diverged, but its data was neither altered nor lost: ", why);
     }
   }
+
+ private:
+  // Whether the network has delivered a later round of heartbeats before. Call it for each message.
+  bool WasOvertaken(const SimNode& node, const raft::Message& message) {
+    const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+    if (append == nullptr) {
+      return false;
+    }
+    std::uint64_t& latest = rounds_[{node.id(), message.term}];
+    latest = std::max(latest, append->round);
+    return append->round < latest;
+  }
+
+  std::map<std::pair<NodeId, Term>, std::uint64_t> rounds_;  // by receiver
 };
 
 // A leader must keep at least this many of the latest digests.
