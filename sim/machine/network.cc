@@ -194,8 +194,8 @@ void Network::Lose(const raft::Message& message, const Route& route, Probe probe
   if (probe != Probe::kMessageRefusedByQueue) {
     causes_.Record(Cause::kFault, scheduler_.now());  // a full queue is the sender's fault
   }
-  const bool is_reported = settings_.reports_losses && (probe == Probe::kMessageLostOnCutLink ||
-                                                        probe == Probe::kMessageRefusedByQueue);
+  // A cut link reports only the messages that go in sequence, and a Forward does not.
+  const bool is_reported = settings_.reports_losses && probe == Probe::kMessageRefusedByQueue;
   if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
     if (!is_reported && IsWrite(*forward)) {
       causes_.Record(Cause::kLostWrite, scheduler_.now(), route.from);

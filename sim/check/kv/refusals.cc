@@ -178,7 +178,8 @@ class RefusalChecker : public Checker {
       }
     } else if (const auto* const append = std::get_if<raft::AppendEntries>(&message.body)) {
       state_.commit_delivered = std::max(state_.commit_delivered, append->leader_commit);
-    } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+    } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body);
+               forward != nullptr && IsAddressedTo(node, message)) {
       // Shared bytes would count as a leak of the node.
       state_.forwards.try_emplace({message.from, forward->number}, Bytes::Copy(forward->command),
                                   ArrivalAt(node));

@@ -18,7 +18,10 @@ class WaitChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode&) override { state_ = {}; }
+  void Started(const SimNode&) override {
+    state_ = {};
+    state_.committed_at_start = judge_.canonical().last_index();
+  }
 
   void RequestArrives(const SimNode&, const Request& request) override {
     state_.in_flight.insert(request.id);
@@ -60,7 +63,10 @@ class WaitChecker : public Checker {
     const Index last = raft.log().last_index();
     const Index applied = node.replica().machine().applied_index();
     const bool leads = raft.role() == Role::kLeader;
-    state_.leaderless = raft.leader() == NodeId() ? node.now() : state_.leaderless;
+    // Requests that wait for what the member has missed while it was down keep their shares from others.
+    if (raft.leader() == NodeId() || applied < state_.committed_at_start) {
+      state_.unable = node.now();
+    }
     const bool is_behind = raft.leader() == NodeId() || applied < last ||
                            applied < judge_.canonical().last_index() ||
                            raft.log().last().term != raft.current_term();
@@ -112,7 +118,11 @@ class WaitChecker : public Checker {
              "\", but that has not held for two election timeouts");
       }
       const Duration bound = timeout * kElectionTimeoutsMax;
-      if (node.now() > std::max(wait.since, state_.leaderless) + bound &&
+      // A lost write keeps its share of the log until it times out.
+      const bool is_behind_lost_write =
+          reason == WaitReason::kLogShare &&
+          node.IsTouchedBy(Cause::kLostWrite, ForwardingTimeout(node.config().raft) + timeout);
+      if (node.now() > std::max(wait.since, state_.unable) + bound && !is_behind_lost_write &&
           !node.IsTouchedBy(Cause::kFault, bound) &&
           !node.IsTouchedBy(Cause::kUnreadResponse, bound)) {
         Fail("progress", node, "has held request ", id, " for ", kElectionTimeoutsMax,
@@ -125,7 +135,8 @@ class WaitChecker : public Checker {
     std::set<RequestId> in_flight;
     std::map<RequestId, Wait> waits;
     SimTime next_sample;
-    SimTime leaderless;  // the last time; faults may have left no quorum
+    Index committed_at_start;
+    SimTime unable;  // the last time without a leader, or before committed_at_start was applied
     // Since the last sample.
     std::array<bool, kWaitReasonNames.size()> has_held = {};
     bool has_served = false;  // a request has started or ended

@@ -193,10 +193,12 @@ class StandbySteps {
 // Only the successor's users change, and it gets keys that they protect. etcd may have no users at all.
 void ChangeUsersDuringReplay(Random random, Draft& plan) {
   plan.settings.auth = 1;
-  if (random.Chance(1, 2)) {
-    std::erase_if(plan.operations, [](const PlannedOperation& each) {
-      return each.action == ClientAction::kAuthAdmin;
-    });
+  std::erase_if(plan.operations, [](const PlannedOperation& each) {
+    return each.action == ClientAction::kAuthAdmin;
+  });
+  const bool etcd_has_users = plan.settings.etcd_release != kEtcd3516 && random.Chance(3, 4);
+  for (std::int64_t i = 0; etcd_has_users && i < 5; ++i) {
+    plan.Add(ClientAction::kAuthAdmin, (2 + i) * kSecond / 4, random).keys = {0};
   }
   const std::int64_t replay_us =
       std::ranges::find(plan.faults, FaultKind::kStandbyReplay, &Fault::kind)->at.ns / 1000;
@@ -231,7 +233,7 @@ void DrawStandby(Random random, Draft& plan) {
     });
   }
   if (Random late = random.Child(4);
-      HasFault(plan, FaultKind::kStandbyReplay) && late.Chance(1, 2)) {
+      HasFault(plan, FaultKind::kStandbyReplay) && late.Chance(2, 3)) {
     ChangeUsersDuringReplay(late, plan);
   }
   if (HasFault(plan, FaultKind::kRestore)) {
