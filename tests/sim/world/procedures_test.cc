@@ -67,6 +67,7 @@ at 0 start-cluster cluster=2
 at 3 standby-follow cluster=2 for=2
 at 4 crash node=1 for=forever
 at 4 crash node=2 for=forever
+at 4 crash node=3 for=forever
 at 6 standby-promote cluster=2 for=3
 op 30 client=0 put keys=1 cluster=2
 )",
