@@ -51,7 +51,7 @@ class DigestExchange {
   raft::StateDigest agreed_;  // the quorum's digest, which this leader sends
   Index disputed_;
   std::pair<Term, std::uint64_t> heard_;  // the leader's latest term and round
-  Index idle_at_;  // the applied index, unchanged since idle_since_
+  Index idle_at_;                         // the applied index, unchanged since idle_since_
   Instant idle_since_;
 };
 

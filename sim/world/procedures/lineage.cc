@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <ranges>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -38,14 +37,14 @@ bool HaveSamePermissions(const ModelAuth& one, const ModelAuth& other) {
 
 // A replay must not publish what needs credentials where it was written, nor give it to other users.
 void CheckStaysProtected(Revision revision, const Reference& from, const Reference& to) {
-  for (const auto& [index, auth] : from.auth_history() | std::views::reverse) {
-    if (!auth.is_enabled ||
-        std::ranges::any_of(to.auth_history(), [&auth = auth](const auto& each) {
+  for (auto state = from.auth_history().rbegin(); state != from.auth_history().rend(); ++state) {
+    const ModelAuth& auth = state->second;
+    if (!auth.is_enabled || std::ranges::any_of(to.auth_history(), [&auth](const auto& each) {
           return HaveSamePermissions(auth, each.second);
         })) {
       return;
     }
-    if (from.RevisionAt(std::max(index, from.base())) < revision) {
+    if (from.RevisionAt(std::max(state->first, from.base())) < revision) {
       throw Violation("permissions",
                       Sentence("the replay has copied revision ", revision,
                                ", which needs credentials, to an etcd with other permissions"),
