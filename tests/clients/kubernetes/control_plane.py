@@ -84,7 +84,7 @@ class Kubernetes:
             f'--cert-dir={self.file("certificates")}', '--event-ttl=5s',
             f'--etcd-compaction-interval={compaction_seconds}s', *api_flags)
         try:
-            wait('the API server is ready', self.ready, timeout=150)
+            wait('the API server is ready', self.ready)
         except AssertionError as error:
             raise AssertionError(f'{error}\n{self.log_tails()}') from error
         with open(self.file('config'), 'w', encoding='utf-8') as config:

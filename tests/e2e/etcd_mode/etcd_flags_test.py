@@ -301,7 +301,7 @@ def test_elections_do_not_wait_for_the_timeout(cluster):
     # Voters take turns half a heartbeat apart. On a busy machine, short turns split the vote, which costs the timeout.
     cluster.start('--election-timeout=50000', '--heartbeat-interval=2000')
     ok(cluster.leader().try_put('k'))
-    assert time.monotonic() - killed_at < 30
+    assert time.monotonic() - killed_at < 20
     cluster.leader().kill()
     killed_at = time.monotonic()
     ok(cluster.leader().try_put('k'))
