@@ -141,10 +141,10 @@ class Hunter {
       return;
     }
     if (!options_.resume) {
-      throw std::runtime_error(*options_.folder + " holds a hunt: " +
+      throw std::runtime_error(*options_.folder + " already contains a hunt: " +
                                (options_.changed_since.has_value()
-                                    ? "use another folder, because --changed-since cannot resume"
-                                    : "go on with it by --resume, or take another folder"));
+                                    ? "use another directory, because --changed-since cannot resume"
+                                    : "continue it with --resume, or use another directory"));
     }
     std::string error;
     const std::optional<HuntRecord> earlier = ReadRecord(ReadFile(RecordFile()), &error);
