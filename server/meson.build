@@ -1,16 +1,13 @@
 version_arg = '-DLOCKSTEP_VERSION="@0@"'.format(meson.project_version())
 
-subdir('node')
 subdir('tools/ctl/import')
 subdir('tools/ctl/doctor')
-ctl_logic_lib = static_library('ctl_logic', import_src, doctor_src, include_directories : root_inc,
-  dependencies : node_base_dep, kwargs : cold)
-ctl_logic_dep = declare_dependency(link_with : ctl_logic_lib, dependencies : node_base_dep)
+subdir('node')
 
 if with_grpc and not is_subproject
   # What the simulator's library and the node's have in common, beside the client (docs/develop/library.md).
   common_lib = static_library('lockstep-common', install : true,
-    link_whole : [storage_lib, node_services_lib, node_base_lib, node_files_lib, node_procedures_lib, ctl_logic_lib])
+    link_whole : [storage_lib, node_services_lib, node_base_lib, node_files_lib, node_procedures_lib])
   common_system_deps = [sqlite_dep, deflate_dep, zstd_dep, absl_dep]
 endif
 if 'node' not in libraries

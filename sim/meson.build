@@ -10,7 +10,7 @@ foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workloa
     'world', 'explore']
   subdir(layer)
 endforeach
-sim_deps = [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json'),
+sim_deps = [node_services_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json'),
   dependency('absl_symbolize')]
 # In no group: tests/repo/layers_test.py lets only these object files read the real clock, and hash addresses.
 sim_clock_lib = static_library('sim_clock', 'base/heap.cc', 'world/processor_time.cc', page_template, kwargs : own,
@@ -19,7 +19,7 @@ sim_hot_lib = static_library('sim_hot', sim_src, kwargs : own, dependencies : si
 sim_lib = static_library('sim', sim_cold_src, kwargs : own + cold, dependencies : sim_deps,
   objects : [sim_hot_lib.extract_all_objects(recursive : false), sim_clock_lib.extract_all_objects(recursive : false)])
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
-  dependencies : [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep])
+  dependencies : [node_services_dep, sim_disk_dep, sim_check_dep])
 
 subdir('hunt')
 

@@ -124,6 +124,6 @@ test('unwind table', debian_python, args : [pytest_args, files('repo/unwind_tabl
 test('layers', python,
   args : [files('repo/layers_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
     storage_lib, peer_proto_lib, net_api_lib, node_base_lib, node_files_lib,
-    node_services_lib, node_procedures_lib, ctl_logic_lib, sim_lib, sim_disk_lib, sim_check_lib,
+    node_services_lib, node_procedures_lib, sim_lib, sim_disk_lib, sim_check_lib,
     lockstep_sim, '--', cpp.cmd_array()],
   protocol : 'tap', timeout : 480)

@@ -13,8 +13,8 @@ node_base_lib = static_library('node_base', node_base_lib_src, cpp_args : versio
   include_directories : root_inc, dependencies : node_deps, override_options : unity)
 node_base_dep = declare_dependency(dependencies : node_deps, compile_args : version_arg, link_with : node_base_lib)
 
-# The data directory and etcd's file formats.
-node_files_lib_src = node_etcd_files_src + node_inspect_src + node_datadir_src
+# The data directory and etcd's file formats. The logic of `import` and `doctor` shares the unit, to save its headers.
+node_files_lib_src = node_etcd_files_src + node_inspect_src + node_datadir_src + import_src + doctor_src
 node_files_lib = static_library('node_files', node_files_lib_src, include_directories : root_inc,
   dependencies : node_base_dep, kwargs : cold)
 node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)

@@ -117,7 +117,7 @@ server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohtt
   dependency('tomlplusplus'), dependency('yaml-0.1')]
 status_page_html = custom_target('status_page_html', input : 'observe/status_page.html', output : 'status_page_html.h',
   command : [find_program('observe/embed_page.py'), '@INPUT@', '@OUTPUT@'])
-server_deps = [ctl_logic_dep, http_dep, node_files_dep, rpc_dep, settings_dep] + server_system_deps
+server_deps = [http_dep, node_files_dep, rpc_dep, settings_dep] + server_system_deps
 # etcd's flags and log. A group of their own, so that lockstep-sim can link them without gRPC.
 etcd_mode_lib = static_library('etcd_mode', files('config/check.cc', 'config/etcd/command_line.cc',
   'config/etcd/config_file.cc', 'config/etcd/flags.cc', 'config/etcd/values.cc', 'observe/log.cc',

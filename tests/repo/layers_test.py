@@ -563,9 +563,10 @@ def main():
         name = os.path.basename(binary)
         if name.endswith('.a'):
             room = name[len('lib'):-len('.a')].split('_')[0]  # libcore_proto.a: core
-            room = {'node': 'server/node', 'ctl': 'server/tools/ctl'}.get(room, room)
+            text = text_of(root, 'server' if room == 'node' else room)  # with the logic of import and doctor
+            room = 'server/node' if room == 'node' else room
             tap.check(f'{name} imports nothing impure', import_offences(binary, room))
-            tap.check(f'{name} has no static state', static_state(binary, room, text_of(root, room)))
+            tap.check(f'{name} has no static state', static_state(binary, room, text))
         else:
             needed = re.findall(r'NEEDED\s+(\S+)', run('objdump', '--private-headers', binary))
             tap.check(f'{name} is linked without gRPC',
