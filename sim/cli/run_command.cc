@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <set>
@@ -172,10 +173,13 @@ class OutputFile {
   OutputFile(const OutputFile&) = delete;
   OutputFile& operator=(const OutputFile&) = delete;
 
-  bool Open(const std::optional<std::string>& path) {
+  // With `keeps_content`, an existing file stays as it is until something is written.
+  bool Open(const std::optional<std::string>& path, bool keeps_content = false) {
     if (path.has_value()) {
       path_ = *path;
-      file_ = path_ == "-" ? stdout : std::fopen(path_.c_str(), "wb");
+      std::error_code ignored;
+      overwrites_ = keeps_content && std::filesystem::is_regular_file(path_, ignored);
+      file_ = path_ == "-" ? stdout : std::fopen(path_.c_str(), overwrites_ ? "r+b" : "wb");
       return file_ != nullptr || ReportError();
     }
     return true;
@@ -185,7 +189,9 @@ class OutputFile {
     if (file == nullptr || file == stdout) {
       return true;
     }
-    const bool good = std::ferror(file) == 0;
+    const long size = std::ftell(file);
+    const bool good =
+        std::ferror(file) == 0 && (!overwrites_ || size == 0 || ftruncate(fileno(file), size) == 0);
     return (std::fclose(file) == 0 && good) || ReportError();
   }
   std::FILE* get() const { return file_; }
@@ -198,6 +204,7 @@ class OutputFile {
 
   std::string path_;
   std::FILE* file_ = nullptr;
+  bool overwrites_ = false;
 };
 
 // See proc(5).
@@ -289,7 +296,7 @@ int Run(const RunCommand& command, const std::string& program) {
 
   OutputFile trace_json;
   OutputFile page;
-  if (!trace_json.Open(command.trace_json) || !page.Open(command.html)) {
+  if (!trace_json.Open(command.trace_json) || !page.Open(command.html, /*keeps_content=*/true)) {
     return kExitUsage;
   }
   history::History history;
@@ -435,7 +442,7 @@ int ShrinkAndReport(const ShrinkCommand& command, const std::string& program) {
     std::fflush(stdout);
     absl::FPrintF(stderr, "to shrink further: %s\n", ToShrinkFurther(source, *result, program));
   }
-  return kExitClean;
+  return Interrupted() ? kExitInterrupted : kExitClean;
 }
 
 }  // namespace lockstep::sim

@@ -76,6 +76,20 @@ def test_trace_of_one_request_omits_other_requests(sim, plan):
     assert any(line.split()[1].startswith('n') for line in trace)
     assert not any(line.split()[1] == 'c0' for line in trace)
     assert '99999' in sim('run', '--plan', plan, '--trace-request', '99999', code=2)
+    assert 'excludes' in sim('run', '--plan', plan, '--trace-request', '1', '--trace-json', '-', code=2)
+
+
+def test_report_replaces_an_earlier_one_only_when_the_run_ends(sim, plan, build_dir, tmp_path):
+    page = tmp_path / 'run.html'
+    earlier = 'x' * 10_000_000
+    page.write_text(earlier)
+    with subprocess.Popen([build_dir / 'sim/lockstep-sim', 'run', '--plan', plan, '--html', page, '--stop-at', '100'],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
+        assert process.stderr.readline().startswith('stopped at event 100')
+        process.kill()
+    assert page.read_text() == earlier
+    sim('run', '--plan', plan, '--html', page)
+    assert page.read_text('utf-8').rstrip().endswith('</html>')
 
 
 def test_stop_after_the_last_event_is_an_error(sim, plan):
