@@ -119,6 +119,56 @@ void ExhaustIndex(LoadClient& client, const Contest& contest) {
   }
 }
 
+// Opens `count` calls at once. Each succeeds, waits, or is refused for lack of memory, and a get is served meanwhile.
+// Returns the number of refusals.
+int ExhaustCalls(const Contest& contest, const char* method, const LoadClient::Message& request,
+                 int count) {
+  LoadClient flooder = contest.connect(false);
+  std::vector<std::unique_ptr<net::CallStream>> calls;
+  while (std::ssize(calls) < count) {
+    calls.push_back(flooder.Open(method, request));
+  }
+  Process& process = flooder.process();
+  process.Sleep(Microseconds(contest.settings.election_timeout_us / 2));
+  etcdserverpb::RangeRequest get;
+  get.set_key(kVisitPrefix);
+  contest.connect(false).Call("KV/Range", get);
+  int refusals = 0;
+  for (const std::unique_ptr<net::CallStream>& call : calls) {
+    call->Read(process.Now());
+    if (const net::CallStatus status = call->status().value_or(net::CallStatus()); !status.ok()) {
+      if (!status.text.contains("memory-bytes-max")) {
+        throw Violation("refusal-reason",
+                        absl::StrCat(flooder.address(), " ended one of ", count, " calls of ",
+                                     method, " with: ", status.text));
+      }
+      ++refusals;
+    }
+  }
+  calls.clear();
+  process.Sleep(Microseconds(contest.settings.election_timeout_us / 2));
+  return refusals;
+}
+
+// REQUIRES: the index is full.
+void ExhaustCalls(const Contest& contest) {
+  etcdserverpb::TxnRequest wide;
+  for (int i = 0; i < 128; ++i) {
+    wide.add_success()->mutable_request_range()->set_key(kVisitPrefix);
+  }
+  ExhaustCalls(contest, methods::kTxn.path, wide, 32);
+  // The index leaves less than half of the memory, and these take more. An empty request is valid for each method.
+  const auto memory = static_cast<int>(contest.settings.memory_bytes);
+  for (const auto& [method, count] : {std::pair(methods::kLeaseKeepAlive.path, memory >> 13),
+                                      std::pair(methods::kObserve.path, memory >> 14),
+                                      std::pair(methods::kGetUsage.path, memory >> 18)}) {
+    if (ExhaustCalls(contest, method, etcdserverpb::StatusRequest(), count) == 0) {
+      throw Violation("machine-limits", absl::StrCat("beside a full index, a member accepts ",
+                                                     count, " calls of ", method));
+    }
+  }
+}
+
 // The revisions of successive responses show how many puts each request has waited for.
 void ProbeDuringBurst(const Contest& contest) {
   constexpr std::int64_t kPutsPerCall = 128;
@@ -250,6 +300,7 @@ void ExhaustMemory(const Contest& contest) {
   ExhaustWatches(client, settings, 4000);
   ExhaustSessions(client, settings);
   ExhaustIndex(client, contest);
+  ExhaustCalls(contest);
 }
 
 void ExhaustDisk(LoadClient& client, const Settings& settings, Random& random) {

@@ -12,7 +12,7 @@ namespace lockstep::sim {
 // Throws Violation if a get or a renewal waits for a whole burst of puts.
 // REQUIRES: the client's member leads; work takes time.
 void ProbeDuringBursts(const Contest& contest);
-// Adds watches, then sessions, and then keys. Throws Violation if a limit is missing, or comes too early.
+// Adds watches, then sessions, then keys, and then calls. Throws Violation if a limit is missing, or comes too early.
 // REQUIRES: contest.settings.memory_bytes != 0.
 void ExhaustMemory(const Contest& contest);
 // Logs more than a leader keeps in memory, with commands that a full store accepts.
