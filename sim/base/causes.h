@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 #include "core/types.h"
 #include "sim/base/sim_time.h"
@@ -22,6 +23,12 @@ enum class Cause : std::uint8_t {
   kNoSpace,    // a fault limited the disk's free space
   kBacklog,    // so much was applied during a checkpoint that writes may be paced
   kUnreadResponse,  // a client that reads nothing had a call open
+  kUnreadEvents,    // clients had not read so many events that further ones may wait
+  kOverload,        // the requests in flight had reached a limit of the member
+  kFull,            // the member refused more data, and the checks of disk space agreed
+  kPinnedData,      // a snapshot was being read from state.db, or a long compaction was running
+  kThirdSnapshot,   // a client asked for a snapshot beside two others
+  kSharedHashing,   // a call with a password overlapped another
 };
 
 class Causes {
@@ -48,6 +55,13 @@ class Causes {
       return state.active > 0 || (state.until && now < *state.until + time);
     });
   }
+  // Whether it has touched any machine after `since`.
+  bool TouchedAny(Cause cause, SimTime since) const {
+    return std::ranges::any_of(states_, [&](const States& states) {
+      const State& state = states[static_cast<std::size_t>(cause)];
+      return state.active > 0 || (state.until && since <= *state.until);
+    });
+  }
   // Checks for wasted work or memory apply only after a time without faults.
   bool IsFaultFree(Duration time, SimTime now) const {
     return !Touched(Cause::kFault, NodeId(), time, now);
@@ -60,7 +74,7 @@ class Causes {
     int active = 0;
     std::optional<SimTime> until;
   };
-  using States = std::array<State, static_cast<std::size_t>(Cause::kUnreadResponse) + 1>;
+  using States = std::array<State, static_cast<std::size_t>(Cause::kSharedHashing) + 1>;
 
   State& At(Cause cause, NodeId machine) {
     return states_.at(machine.value)[static_cast<std::size_t>(cause)];
@@ -68,6 +82,22 @@ class Causes {
 
   // By machine. It does not allocate, because nodes record causes while their heaps are measured.
   std::array<States, kMachinesMax + 1> states_;
+};
+
+// Begins and ends a cause that lasts for as long as a condition holds on one machine.
+class LastingCause {
+ public:
+  explicit LastingCause(Cause cause) : cause_(cause) {}
+
+  void Set(bool holds, Causes& causes, NodeId machine, SimTime now) {
+    if (std::exchange(holds_, holds) != holds) {
+      holds ? causes.Begin(cause_, machine) : causes.End(cause_, now, machine);
+    }
+  }
+
+ private:
+  const Cause cause_;
+  bool holds_ = false;
 };
 
 }  // namespace lockstep::sim

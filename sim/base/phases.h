@@ -31,21 +31,19 @@ class LivenessPhase {
   bool IsTarget(NodeId node) const { return std::ranges::find(targets_, node) != targets_.end(); }
   NodeId DrawTarget(Random& random) const { return targets_[random.Below(targets_.size())]; }
 
-  // Unless `is_strict`, the phase covers no request. REQUIRES: the targets are the healthy members.
-  void Begin(SimTime now, bool is_strict) {
-    began_ = now;
-    is_strict_ = is_strict;
-  }
-  void End() { began_ = SimTime::Never(); }
-  bool is_active() const { return began_ != SimTime::Never(); }
+  // REQUIRES: the targets are the healthy members.
+  void Begin(SimTime now) { covers_from_ = now; }
+  // Requests that begin before `time` need not succeed. REQUIRES: is_active().
+  void ExcuseUntil(SimTime time) { covers_from_ = time; }
+  void End() { covers_from_ = SimTime::Never(); }
+  bool is_active() const { return covers_from_ != SimTime::Never(); }
 
-  // Whether the phase has lasted since `time`.
-  bool Covers(SimTime time) const { return is_strict_ && began_ <= time; }
+  // Whether a request that began at `time` must succeed.
+  bool Covers(SimTime time) const { return covers_from_ <= time; }
 
  private:
   std::vector<NodeId> targets_;
-  SimTime began_ = SimTime::Never();
-  bool is_strict_ = false;
+  SimTime covers_from_ = SimTime::Never();
 };
 
 }  // namespace lockstep::sim

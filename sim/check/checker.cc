@@ -127,6 +127,7 @@ class JudgeFeed : public Checker {
 
 Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context) {
   AddToAll<JudgeFeed>(judge);
+  AddLoadMeters();
   AddElectionCheckers();
   AddLeadershipCheckers();
   AddReplicationCheckers();

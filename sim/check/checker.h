@@ -42,6 +42,9 @@ class Checker : public NodeListener {
   static bool HasReference(const SimNode& node) { return !node.has_foreign_identity(); }
   // Whether a slow checkpoint may have stalled the node's log or its writes, now or a moment ago.
   bool HasHadBacklog(const SimNode& node) const;
+  void SetCause(LastingCause& cause, const SimNode& node, bool holds) const {
+    cause.Set(holds, context_.causes, node.number(), node.now());
+  }
   // Whether either end of the message is not the member whose ID it uses.
   bool HasForeignEnd(const SimNode& node, const raft::Message& message) const;
   // Whether only its term could allow the node to ignore the message. This and all below require node.running().
@@ -102,6 +105,7 @@ class Checkers {
   void AddHealthCheckers();
   void AddResourceCheckers();
   void AddUsageCheckers();
+  void AddLoadMeters();
   void AddProbes();
 
   const CheckContext context_;
@@ -130,6 +134,8 @@ bool IsForeign(const SimNode& node, const raft::Message& message);
 // Whether the sender lacks the cluster's origin, which is committed here. Such a candidate cannot win.
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
 std::optional<kv::Command> CommandOf(const Request& request);
+// Whether the request is malformed, or exceeds one of the limits.
+bool IsInvalid(const Request& request, const Limits& limits);
 
 // After this time without a response to a forwarded write, a member must report its outcome as unknown.
 inline Duration ForwardingTimeout(const raft::Config& config) {

@@ -22,6 +22,7 @@ sim_src += files(
   'liveness/usage.cc',
   'liveness/waits.cc',
   'liveness/writes.cc',
+  'load_meter.cc',
   'membership/changes.cc',
   'membership/configurations.cc',
   'membership/identities.cc',

@@ -118,13 +118,6 @@ bool MayLoseFiles(const Plan& plan) {
   });
 }
 
-bool MayStopMember(const Plan& plan) {
-  return MayLoseFiles(plan) || std::ranges::any_of(plan.faults, [](const Fault& fault) {
-           return RowOf(fault.kind).only_in_scenarios && fault.kind != FaultKind::kTransfer &&
-                  fault.kind != FaultKind::kPrefer;
-         });
-}
-
 bool MayLast(FaultKind kind) {
   using enum FaultKind;
   return kind == kCrash || kind == kPause || kind == kIsolate || kind == kOneWay ||

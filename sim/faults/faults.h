@@ -107,8 +107,6 @@ std::string Describe(const Fault& fault);
 
 // Whether a fault of the plan may corrupt or remove a node's files.
 bool MayLoseFiles(const Plan& plan);
-// Whether a node may stop after the faults have ended: it may find corruption, or learn of its removal, at any time.
-bool MayStopMember(const Plan& plan);
 
 // Whether the kind may hit a cluster with Settings::is_deployed, whose procedure alone changes its files and members.
 bool SuitsDeployedCluster(const FaultRow& row);

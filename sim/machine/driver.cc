@@ -72,6 +72,7 @@ SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store
     : ReplicaLoop(std::move(replica), limits, &machine.process(), Milliseconds(4)),
       machine_(machine),
       listeners_(machine.listeners),
+      admission_limits_(limits),
       thread_switch_(thread_switch),
       store_(std::move(store)),
       files_(&store_, machine.disk, value_file_bytes_min),
@@ -94,6 +95,9 @@ SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store
 // ---- The inbox
 
 void SimDriver::Enqueue(std::vector<ClientRequest> requests, Execution) {
+  if (!is_stopped_ && machine_.process().alive()) {
+    listeners_.Notify(&NodeListener::RequestsQueued, requests.size());
+  }
   SwitchThreads(
       {std::make_move_iterator(requests.begin()), std::make_move_iterator(requests.end())});
 }

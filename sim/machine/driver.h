@@ -41,6 +41,7 @@ class SimDriver final : public server::ReplicaLoop {
   void ClockSteppedBack() { clock_stepped_back_ = true; }
 
   Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }
+  const server::AdmissionLimits& limits() const { return admission_limits_; }
   // Whether a log write is in progress, or not yet reported to the replica.
   bool stores_log() const { return !log_group_.empty() || log_reports_in_flight_ > 0; }
   std::size_t loads_in_flight() const { return loads_in_flight_; }
@@ -103,6 +104,7 @@ class SimDriver final : public server::ReplicaLoop {
 
   Machine& machine_;
   NodeListeners& listeners_;
+  const server::AdmissionLimits admission_limits_;
   const Duration thread_switch_;
   storage::NodeStore store_;
   Files files_;

@@ -194,8 +194,9 @@ void Network::Lose(const raft::Message& message, const Route& route, Probe probe
   if (probe != Probe::kMessageRefusedByQueue) {
     causes_.Record(Cause::kFault, scheduler_.now());  // a full queue is the sender's fault
   }
-  // A cut link reports only the messages that go in sequence, and a Forward does not.
-  const bool is_reported = settings_.reports_losses && probe == Probe::kMessageRefusedByQueue;
+  Link& link = LinkOf(route.from, route.to);
+  const bool is_reported =
+      settings_.reports_losses && (link.cuts > 0 || probe == Probe::kMessageRefusedByQueue);
   if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
     if (!is_reported && IsWrite(*forward)) {
       causes_.Record(Cause::kLostWrite, scheduler_.now(), route.from);
@@ -204,7 +205,8 @@ void Network::Lose(const raft::Message& message, const Route& route, Probe probe
              reply != nullptr && !reply->lease) {
     causes_.Record(Cause::kLostWrite, scheduler_.now(), route.to);
   }
-  if (Link& link = LinkOf(route.from, route.to); link.cuts > 0 && net::GoesInSequence(message)) {
+  if (link.cuts > 0 &&
+      (net::GoesInSequence(message) || std::holds_alternative<raft::Forward>(message.body))) {
     link.lost_in_sequence = true;
     if (settings_.reports_immediately) {
       NoticeLossAt(scheduler_.now() + settings_.delay_min, route.from, route.to);

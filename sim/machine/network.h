@@ -54,8 +54,8 @@ struct NetworkSettings {
   // many bytes. What goes in sequence is refused once that is full, and until half of it is free.
   std::uint64_t bytes_per_second = 0;
   std::uint64_t queue_bytes = 0;
-  // Whether a sender learns that something which goes in sequence was refused, or was lost with a
-  // link that is whole again.
+  // Whether a sender learns that something which goes in sequence was refused, or that it or a Forward
+  // was lost with a link that is whole again.
   bool reports_losses = false;
   // Or with one that is still cut, as when connections are refused.
   bool reports_immediately = false;

@@ -100,6 +100,8 @@ class NodeListener {
   virtual void LossReported(const SimNode&, NodeId /*peer*/) {}
   // The replica was notified that a peer refuses connections.
   virtual void ConnectionRefused(const SimNode&, NodeId /*peer*/) {}
+  // The services have submitted requests, which arrive once they are admitted.
+  virtual void RequestsQueued(const SimNode&, std::size_t /*count*/) {}
   // Called before and after the replica handles a request.
   virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
   virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }

@@ -195,7 +195,8 @@ void NodeServices::Listen() {
                                                 ? services_.loop(0).CredentialCheck()
                                                 : nullptr,
                        .denied_requests = limits_.denied_requests,
-                       .memory = &driver_.memory()});
+                       .memory = &driver_.memory(),
+                       .queued_passwords_max = limits_.thresholds.queued_passwords_max});
 }
 
 void NodeServices::ClosePorts() {

@@ -50,9 +50,16 @@ class RpcPort::ServerCall final : public rpc::Client {
   }
   // Destroys the exchange first, because it may use the other members.
   ~ServerCall() override {
+    Causes& causes = port_.network_.network_.causes();
+    const SimTime now = port_.network_.scheduler_.now();
     if (caller().is_stalled) {
-      RpcNetwork& calls = port_.network_;
-      calls.network_.causes().End(Cause::kUnreadResponse, calls.scheduler_.now(), port_.machine());
+      causes.End(Cause::kUnreadResponse, now, port_.machine());
+    }
+    if (const auto snapshot = port_.snapshots_.find(id()); snapshot != port_.snapshots_.end()) {
+      snapshot->second = now;
+      causes.End(Cause::kPinnedData, now, port_.machine());
+    } else if (const auto hashing = port_.hashings_.find(id()); hashing != port_.hashings_.end()) {
+      hashing->second = now;
     }
     finished_ = true;
     exchange.reset();
@@ -283,10 +290,38 @@ void RpcPort::Open(const RpcNetwork::Connection& connection, const std::string& 
   call.account.is_stream = found->second.open != nullptr;
   call.opened = network_.scheduler_.now();
   call.deadline = timeout.has_value() ? process_.Now() + *timeout : Instant::Never();
+  RecordOverlap(call);
   if (NeedsCredentialCheck(call)) {
     CheckCredentials(call);
   } else if (found->second.open != nullptr) {
     call.exchange = found->second.open(&call);
+  }
+}
+
+void RpcPort::RecordOverlap(const ServerCall& call) {
+  const HeapScope unmeasured(nullptr);
+  Causes& causes = network_.network_.causes();
+  const auto count_with = [&](std::map<std::uint64_t, SimTime>& others) {
+    const SimTime recent = call.opened - network_.keepalive_;
+    std::erase_if(others, [recent](const auto& each) { return each.second < recent; });
+    others[call.id()] = SimTime::Never();
+    return others.size();
+  };
+  const std::string& path = call.method->first;
+  if (path == methods::kSnapshot.path) {
+    causes.Begin(Cause::kPinnedData, machine());
+    if (count_with(snapshots_) > 2) {
+      causes.Record(Cause::kThirdSnapshot, call.opened, machine());
+    }
+  } else if (path == methods::kAuthenticate.path || path == methods::kUserAdd.path ||
+             path == methods::kUserChangePassword.path) {
+    const std::size_t hashings = count_with(hashings_);
+    if (hashings > 1) {
+      causes.Record(Cause::kSharedHashing, call.opened, machine());
+    }
+    if (hashings > options_.queued_passwords_max) {
+      causes.Record(Cause::kOverload, call.opened, machine());
+    }
   }
 }
 

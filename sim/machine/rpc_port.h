@@ -50,6 +50,7 @@ class RpcPort final : public server::rpc::CallReturn, private PortSockets::Calls
         nullptr;
     server::rpc::DeniedRequestAllowance denied_requests = {};
     MemoryLedger* memory = nullptr;  // null: no limit
+    std::size_t queued_passwords_max = SIZE_MAX;
   };
 
   // REQUIRES: the address is free; `network` and `process` outlive the port; every unary call is returned before the
@@ -114,6 +115,8 @@ class RpcPort final : public server::rpc::CallReturn, private PortSockets::Calls
   void ServeWaiting(PortConnection& connection);
 
   void NoteCrowding();
+  // Records the causes that a new call has together with others of its kind.
+  void RecordOverlap(const ServerCall& call);
   // Null if the call has ended.
   ServerCall* Find(std::uint64_t id) const;
   bool NeedsCredentialCheck(const ServerCall& call) const;
@@ -139,6 +142,9 @@ class RpcPort final : public server::rpc::CallReturn, private PortSockets::Calls
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
   std::uint64_t calls_begun_ = 0;
+  // When each recent call of that kind has ended, by connection. Its work may outlast it.
+  std::map<std::uint64_t, SimTime> snapshots_;
+  std::map<std::uint64_t, SimTime> hashings_;
   Instant last_call_ended_;
   std::list<std::shared_ptr<server::rpc::Call>> returned_;  // until Respond()
   std::set<std::uint64_t> reads_;  // Range calls that have not been returned

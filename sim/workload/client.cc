@@ -13,6 +13,7 @@
 #include "net/status.h"
 #include "server/node/rpc/method_table.h"
 #include "sim/base/violation.h"
+#include "sim/check/checker.h"
 #include "sim/machine/network.h"
 #include "sim/workload/etcd_form.h"
 
@@ -214,6 +215,11 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
                          .random = user.random,
                          .record = record});
   world_.recorder.Invoked(client.index, *task.record, record);
+  if (const auto* const read = std::get_if<Read>(&generated)) {
+    task.recorded = {.body = *read};
+  } else {
+    task.recorded = {.body = kv::Transact{.transaction = std::get<kv::Transaction>(generated)}};
+  }
 
   const auto check_header = [&](const v1::ResponseHeader& header) {
     if (world_.liveness.Covers(task.begun) &&
@@ -334,6 +340,8 @@ std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& 
                               ? world_.liveness.DrawTarget(client.random)
                               : client.target;
     ++task.unresolved;
+    const SimNode& member = *world_.nodes[target.value - 1];
+    const std::uint32_t restarts = member.restart_count();
     net::CallResult result = Attempt(client, task, rpc, target);
     if (result.status.ok()) {
       if (task.attempts > 1 && task.operation != nullptr && !RowOf(task.operation->action).writes) {
@@ -350,7 +358,13 @@ std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& 
     const std::int64_t spread_us =
         world_.liveness.is_active() ? 0 : settings().attempt_timeout_us / 10;
     const Duration pause = Microseconds(1000 + client.random.Between(0, spread_us));
-    if (!ShouldRetry(client, task, error, target) || (task.unresolved > 0 && !rpc.is_repeatable) ||
+    // Each process may have other limits.
+    const Limits& limits = member.config().limits;
+    const bool exceeds_limits = member.restart_count() != restarts ||
+                                rpc.request.ByteSizeLong() > limits.request_bytes_max ||
+                                (task.recorded && IsInvalid(*task.recorded, limits));
+    if (!ShouldRetry(client, task, error, target, exceeds_limits) ||
+        (task.unresolved > 0 && !rpc.is_repeatable) ||
         (!retries_forever_ && now() + pause >= deadline)) {
       return std::nullopt;
     }
@@ -399,7 +413,8 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
   return result;
 }
 
-bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from) {
+bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from,
+                          bool exceeds_limits) {
   // After the faults, a client prefers the member list to machines that have left or never joined.
   const auto try_another = [&] {
     int draws = retries_forever_ ? 16 : 1;
@@ -451,7 +466,7 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
     case net::ErrorKind::kInvalid:
       if (error.cause == net::ErrorCause::kResponseTooLarge) {
         world_.probes.Count(Probe::kReplyTooLarge);
-      } else if (settings().own_limits == 3) {
+      } else if (exceeds_limits) {
         world_.probes.Count(Probe::kRequestBeyondLimits);
       } else if (absl::StrContains(absl::AsciiStrToLower(error.text), "corrupt") &&
                  world_.judge.reference().HasHadCorruptAlarm()) {
@@ -472,16 +487,8 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
 void Clients::CheckProgress(const Client& client, const Task& task,
                             const net::Error* failed) const {
   const Duration timeout = Microseconds(settings().election_timeout_us);
-  const bool has_tiny_limits =
-      settings().tiny_thresholds >=
-          (task.record.has_value() ? 2 : 1) ||  // a range may need a page for each key
-      std::cmp_less(settings().pending_requests_max, kCoreDefaults.limits.pending_requests_max);
-  // A script may queue a hundred entries at once.
-  const bool replicates_singly =
-      settings().appends_in_flight_max == 1 &&
-      (settings().append_entries_max == 1 || settings().append_bytes_max == 1);
   // In most plans the bound is below a heartbeat interval, so that a wait for any timer is detected.
-  const Duration bound = has_tiny_limits || replicates_singly
+  const Duration bound = world_.causes.TouchedAny(Cause::kOverload, task.begun)
                              ? timeout * 2
                              : std::max(timeout / 5, Network::kPerfectDelayMax * 40);
   if (!world_.liveness.Covers(task.begun) || (failed == nullptr && now() <= task.begun + bound)) {

@@ -80,6 +80,7 @@ class Clients {
     std::optional<std::size_t> record = {};  // index into history_
     std::uint64_t call = 0;                  // trace ID of an operation outside the history
     std::optional<kv::Transact> command = {};
+    std::optional<Request> recorded = {};  // as the replica would get it
     std::uint64_t attempts = 0;
     std::uint64_t unresolved = 0;  // attempts that may have had an effect
   };
@@ -130,7 +131,9 @@ class Clients {
   // Retries `rpc` until it succeeds. Returns the response, or nullopt if the client gives up.
   std::optional<std::string> Send(Client& client, Task& task, const Rpc& rpc);
   net::CallResult Attempt(Client& client, Task& task, const Rpc& rpc, NodeId target);
-  bool ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from);
+  // `exceeds_limits` says whether the request is beyond the limits of the member `from`.
+  bool ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from,
+                   bool exceeds_limits);
   // Throws Violation if the task runs in the liveness phase, and is late or has `failed`.
   void CheckProgress(const Client& client, const Task& task,
                      const net::Error* failed = nullptr) const;

@@ -157,6 +157,8 @@ class Cluster : private ProcedureRunner {
   void CheckHistory();
   bool IsMember(const SimNode& node) const;
   bool MayStop(const SimNode& node) const;
+  // Whether that holds for a member, or for another machine that runs.
+  bool MayAnyStop() const;
   bool MayMissRemoval(const SimNode& node) const;
   bool IsStranded(const SimNode& node) const;
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;

@@ -35,11 +35,12 @@ bool MayNeedAllMachines(const Plan& plan) {
 // A repair may need any machine too, and begins whenever the corruption is found.
 bool MayRepair(const Plan& plan) { return plan.settings.repair != 0 && MayLoseFiles(plan); }
 
-// Whether a leader may compact entries that a healthy follower is about to receive. That follower then
-// needs a snapshot, and loses the results of its writes.
-bool MayCompactTooEarly(const Settings& settings) {
-  return settings.snapshot_log_bytes_max < (1 << 20) &&
-         (settings.entries_retained <= 5 || settings.own_limits != 0);
+// Whether the leader's log is too large to be kept for a follower that lags.
+bool IsLogTooLargeToKeep(const raft::Node& leader) {
+  constexpr std::uint64_t kEntryBytesMax = 256;  // without its payload
+  const raft::Log& log = leader.log();
+  return log.bytes() + kEntryBytesMax * (log.last_index().value - log.base().index.value) >
+         leader.config().snapshot_log_bytes_max;
 }
 
 }  // namespace
@@ -64,14 +65,14 @@ SimTime Cluster::EndOfDelayedWork() const {
       since = std::max(since, each->machine().latency.busy_until());
     }
   }
-  // If a forwarded write is silently lost, it holds its admission slot, perhaps the only one, until it times out.
-  if (const Settings& settings = plan_.settings;
-      settings.tiny_thresholds == 2 ||
-      settings.pending_requests_max < Settings().pending_requests_max) {
-    const std::int64_t timeout_us =
-        settings.disk_stall_timeout_us + 3 * settings.election_timeout_us;
-    const std::int64_t by_slow_clock_us = timeout_us * 5 / 4;
-    since = std::max(since, SimTime{} + Microseconds(settings.fault_phase_us + by_slow_clock_us));
+  // A forwarded write that was silently lost keeps its share, perhaps the only one, until it times out.
+  const Duration timeout =
+      Microseconds(plan_.settings.disk_stall_timeout_us + 3 * plan_.settings.election_timeout_us);
+  const Duration by_slow_clock = timeout * 5 / 4;
+  if (causes_.TouchedAny(Cause::kLostWrite, now() - by_slow_clock) &&
+      causes_.TouchedAny(Cause::kOverload, now() - by_slow_clock)) {
+    since =
+        std::max(since, SimTime{} + Microseconds(plan_.settings.fault_phase_us) + by_slow_clock);
   }
   return since;
 }
@@ -167,7 +168,7 @@ void Cluster::CheckProgress() {
     }
   }
   Retarget(HealthyNodes(/*only_members=*/true));
-  liveness_.Begin(now(), /*is_strict=*/!MayCompactTooEarly(plan_.settings));
+  liveness_.Begin(now());
   probes_.Count(Probe::kLivenessPhaseBegan);
   if (!nemesis_.lasting().empty()) {
     probes_.Count(Probe::kLivenessPhaseWithLastingFaults);
@@ -186,11 +187,13 @@ void Cluster::CheckProgress() {
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
   Revision committed = store.revision();
+  const bool may_any_stop = MayAnyStop();
+  bool had_large_log = IsLogTooLargeToKeep(node(leader).replica().node());
   while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
     Step();
     if (const auto stopped = std::ranges::find_if(nodes_, has_stopped);
         stopped != nodes_.end() || !operators_.idle()) {
-      if (stopped != nodes_.end() ? MayStop(**stopped) : MayLoseFiles(plan_)) {
+      if (stopped != nodes_.end() ? MayStop(**stopped) : may_any_stop) {
         break;  // the phase begins again afterwards
       }
       throw Violation("stable-leader",
@@ -202,6 +205,15 @@ void Cluster::CheckProgress() {
                       absl::StrCat("node ", raft.config().id.value, " stopped leading term ",
                                    term.value, " in the liveness phase:\n", PostMortem(*this)),
                       {{.kind = Evidence::Kind::kLed, .node = raft.config().id, .term = term}});
+    }
+    // Such a follower needs a snapshot, and loses the results of its writes.
+    const auto is_left_behind = [&](NodeId target) {
+      const raft::Progress* const progress = raft.progress(node(target).id());
+      return progress != nullptr && progress->match_index() < raft.log().base().index;
+    };
+    had_large_log = had_large_log || IsLogTooLargeToKeep(raft);
+    if (had_large_log && std::ranges::any_of(liveness_.targets(), is_left_behind)) {
+      liveness_.ExcuseUntil(now() + timeout * 2);
     }
     if (now() < watches_due) {
       continue;
@@ -267,6 +279,12 @@ bool Cluster::IsMember(const SimNode& node) const {
 bool Cluster::MayStop(const SimNode& node) const {
   return !IsMember(node) || node.has_foreign_identity() || judge_.HasSeenAlteredData() ||
          nemesis_.HasCorrupted(node.number());
+}
+
+bool Cluster::MayAnyStop() const {
+  return std::ranges::any_of(nodes_, [this](const auto& each) {
+    return (each->has_process() || IsMember(*each)) && MayStop(*each);
+  });
 }
 
 // A removed node learns of its removal only from a member that it can find, and can tell from a node of another cluster.
@@ -360,13 +378,14 @@ Duration Cluster::SettlingBound() const {
 void Cluster::CheckAtRest() {
   const std::size_t terms = judge_.terms_led();
   const std::size_t configurations = judge_.configurations().size();
+  const bool may_change = MayAnyStop();
   users_.EndWatches();
   RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
   CheckServicesAtRest();
   CheckRetention();
   CheckQuietAtRest();
-  if (!MayStopMember(plan_) && (Leader() == NodeId() || judge_.terms_led() != terms ||
-                                judge_.configurations().size() != configurations)) {
+  if (!may_change && (Leader() == NodeId() || judge_.terms_led() != terms ||
+                      judge_.configurations().size() != configurations)) {
     throw Violation("stable-leader",
                     "the leader or the configuration changed at rest:\n" + PostMortem(*this));
   }

@@ -33,7 +33,7 @@ struct ApiCall {
   NodeId leader = {};
   const raft::Membership* members = nullptr;
   Duration election_timeout = {};  // the member's; 0 if it has restarted meanwhile
-  bool may_lack_space = false;     // by the plan
+  bool may_lack_space = false;
 };
 
 struct ApiVerdict {

@@ -16,7 +16,7 @@ namespace lockstep::sim {
 namespace {
 namespace cluster_methods {
 
-// Returns the committed alarms, and the member's own if it reports one and the plan gives it cause.
+// Returns the committed alarms, and the member's own if it reports one and has cause to.
 std::set<kv::Alarm> AlarmsOf(const ApiStep& step, std::uint64_t member, bool reports_no_space) {
   std::set<kv::Alarm> alarms = step.after.auth().alarms;
   if (reports_no_space && step.call.may_lack_space) {

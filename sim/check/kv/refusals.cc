@@ -74,33 +74,6 @@ struct RequestSize {
   std::uint64_t bytes = 0;
 };
 
-bool IsInvalid(const Request& request, const Limits& limits) {
-  constexpr std::uint64_t kAny = std::numeric_limits<std::uint32_t>::max();
-  const bool is_malformed = std::visit(
-      [](const auto& body) {
-        if constexpr (requires { Check(body, Limits()); }) {
-          return !Check(body, Limits{kAny, kAny, kAny, kAny, kAny}).empty();
-        } else {
-          return false;
-        }
-      },
-      request.body);
-  if (is_malformed) {
-    return true;
-  }
-  RequestSize size;
-  if (const auto* read = std::get_if<Read>(&request.body)) {
-    size.Add(*read);
-    size.bytes += read->query.has_value() ? read->query->input.size() : 0;
-  } else if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
-    size.Add(transact->transaction);
-    size.bytes += transact->invocation.has_value() ? transact->invocation->input.size() : 0;
-  }
-  return size.key_bytes > limits.key_bytes_max || size.value_bytes > limits.value_bytes_max ||
-         size.operations > limits.transaction_operations_max ||
-         size.bytes > limits.request_bytes_max;
-}
-
 // Ignores the fields that are only optimizations, which a member omits at an older cluster version.
 std::uint32_t VersionNeededBy(kv::Command command) {
   if (auto* open = std::get_if<kv::OpenSession>(&command)) {
@@ -159,6 +132,7 @@ class RefusalChecker : public Checker {
   using Checker::Checker;
 
   void Started(const SimNode&) override { state_ = {}; }
+  void Stops(const SimNode& node, bool) override { SetCause(full_, node, false); }
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     const Instant now = std::max(RaftOf(node).now(), node.LocalTime());
@@ -235,7 +209,7 @@ class RefusalChecker : public Checker {
 
   void BeforeInput(const SimNode& node, Instant) override {
     ++state_.step;
-    Observe(RaftOf(node));
+    Observe(node);
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
@@ -251,7 +225,7 @@ class RefusalChecker : public Checker {
         state_.installed = state_.step;
       }
     }
-    Observe(RaftOf(node));
+    Observe(node);
   }
 
   void Responds(const SimNode& node, const Reply& reply) override {
@@ -336,7 +310,8 @@ class RefusalChecker : public Checker {
     return {state_.step + 1, node.replica().machine().rules(), UncommittedBytes(node)};
   }
 
-  void Observe(const raft::Node& raft) {
+  void Observe(const SimNode& node) {
+    const raft::Node& raft = RaftOf(node);
     const auto note = [this](std::uint64_t& last, bool holds) {
       last = holds ? state_.step : last;
     };
@@ -346,6 +321,7 @@ class RefusalChecker : public Checker {
                                     raft.current_term() != state_.term);
     note(state_.transferred, state_.transfers);
     note(state_.lacked_space, state_.is_short || (leads && QuorumLacksSpace(raft)));
+    SetCause(full_, node, state_.lacked_space == state_.step);
     state_.leader = raft.leader();
     state_.term = raft.current_term();
   }
@@ -446,9 +422,37 @@ class RefusalChecker : public Checker {
   }
 
   State state_;
+  LastingCause full_{Cause::kFull};
 };
 
 }  // namespace
+
+bool IsInvalid(const Request& request, const Limits& limits) {
+  constexpr std::uint64_t kAny = std::numeric_limits<std::uint32_t>::max();
+  const bool is_malformed = std::visit(
+      [](const auto& body) {
+        if constexpr (requires { Check(body, Limits()); }) {
+          return !Check(body, Limits{kAny, kAny, kAny, kAny, kAny}).empty();
+        } else {
+          return false;
+        }
+      },
+      request.body);
+  if (is_malformed) {
+    return true;
+  }
+  RequestSize size;
+  if (const auto* read = std::get_if<Read>(&request.body)) {
+    size.Add(*read);
+    size.bytes += read->query.has_value() ? read->query->input.size() : 0;
+  } else if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
+    size.Add(transact->transaction);
+    size.bytes += transact->invocation.has_value() ? transact->invocation->input.size() : 0;
+  }
+  return size.key_bytes > limits.key_bytes_max || size.value_bytes > limits.value_bytes_max ||
+         size.operations > limits.transaction_operations_max ||
+         size.bytes > limits.request_bytes_max;
+}
 
 void Checkers::AddRefusalCheckers() { AddToEach<RefusalChecker>(); }
 

@@ -26,8 +26,9 @@ class RetentionChecker : public Checker {
   }
 
   void DiskSpaceArrives(const SimNode& node, const DiskSpace& space) override {
-    has_met_limit_ =
-        has_met_limit_ || space.free_bytes < Disk::kPlenty / 2 || node.config().data_bytes_max != 0;
+    const std::uint64_t bytes = HistoryOf(node).live_bytes() + HistoryOf(node).past_bytes();
+    NoteUsage(node, bytes + node.config().disk_reserve_bytes + space.log_file_bytes,
+              space.free_bytes + 1);
   }
 
   void BeforeInput(const SimNode& node, Instant) override {
@@ -41,6 +42,10 @@ class RetentionChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const kv::Machine& machine = node.replica().machine();
     state.past_bytes = std::max(state.past_bytes, machine.store().history().past_bytes());
+    NoteUsage(node, HistoryOf(node).live_bytes() + HistoryOf(node).past_bytes(),
+              node.config().data_bytes_max);
+    NoteUsage(node, node.replica().memory().used(MemoryAccount::kData),
+              node.config().index_bytes_max);
     // The step may have begun with the clock's last reading.
     if (state.revisions.empty() || state.revisions.rbegin()->first < machine.revision()) {
       state.revisions[machine.revision()] = state.last_step;
@@ -62,7 +67,19 @@ class RetentionChecker : public Checker {
     Instant last_step;
     Revision compacted;
     std::uint64_t past_bytes = 0;  // the most since that compaction
+    bool has_neared_limit = false;
   };
+
+  static const kv::History& HistoryOf(const SimNode& node) {
+    return node.replica().machine().store().history();
+  }
+
+  // The history may take half of the space that is left, and one command may add a lot. A limit of 0 is none.
+  void NoteUsage(const SimNode& node, std::uint64_t bytes, std::uint64_t limit) {
+    if (limit != 0 && 4 * bytes >= limit) {
+      nodes_[node.number()].has_neared_limit = true;
+    }
+  }
 
   void CheckEntry(const SimNode& node, const raft::Entry& entry, const State& state) const {
     constexpr std::size_t kCompactionBytesMax = 32;
@@ -75,7 +92,7 @@ class RetentionChecker : public Checker {
     const ReplicaConfig& config = node.config();
     // A shortage of disk space or memory ends any retention.
     if (compact == nullptr || compact->advances || requested_.contains(compact->revision) ||
-        has_met_limit_ || context_.settings.memory_bytes != 0 ||
+        state.has_neared_limit ||
         (config.history_bytes != 0 && state.past_bytes > config.history_bytes)) {
       return;
     }
@@ -93,7 +110,6 @@ class RetentionChecker : public Checker {
 
   std::map<NodeId, State> nodes_;
   std::set<Revision> requested_;
-  bool has_met_limit_ = false;
 };
 
 }  // namespace

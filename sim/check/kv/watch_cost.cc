@@ -33,12 +33,6 @@ class WatchCostChecker : public Checker {
     }
   }
 
-  void WatchTaken(const SimNode&, WatchStreamId stream, std::uint64_t bytes) override {
-    if (const auto found = state_.streams.find(stream); found != state_.streams.end()) {
-      found->second.unread_bytes -= bytes;
-    }
-  }
-
   void WatchStreamCloses(const SimNode& node, WatchStreamId stream) override {
     if (const auto closed = state_.streams.extract(stream); closed && IsChecked(node)) {
       AllowFor(closed.mapped(), node);
@@ -50,18 +44,21 @@ class WatchCostChecker : public Checker {
       state_ = {};
       return;
     }
-    // A compaction, a snapshot or a full stream may discard work, which is then done again.
+    // A compaction or a snapshot may discard work, which is then done again.
     const Revision compacted = node.replica().machine().store().history().compacted();
     const bool is_compacted = std::exchange(state_.compacted, compacted) != compacted;
     const std::uint64_t discards =
-        (is_compacted ? 1U : 0U) + StreamsFilled(node, effects) +
+        (is_compacted ? 1U : 0U) +
         (HasEvent(effects, raft::Event::Kind::kSnapshotInstalled) ? 1U : 0U);
     if (discards > 0) {
       const Revision after = compacted == Revision() ? compacted : compacted.Previous();
       state_.allowed += discards * kItemsPerChange * ChangesAfter(after, node).size();
     }
 
-    state_.spent += effects.work.watched;
+    // A watch that has waited for its client or for memory searches again.
+    if (!node.IsTouchedBy(Cause::kUnreadEvents, node.config().raft.election_timeout)) {
+      state_.spent += effects.work.watched;
+    }
     if (state_.spent <= state_.allowed) {
       return;
     }
@@ -93,31 +90,14 @@ class WatchCostChecker : public Checker {
   };
   struct Stream {
     std::vector<Watch> watches;  // with those that were refused or canceled
-    std::uint64_t unread_bytes = 0;
   };
 
-  // A watch that waits for memory searches again, and with the plan's smallest limits it waits all the time.
   bool IsChecked(const SimNode& node) const {
-    return HasReference(node) && !judge_.HasSeenAlteredData() && !judge_.promises_are_void() &&
-           node.config().memory_bytes_max == 0 &&
-           node.config().watch_limits.unread_bytes_max >= WatchLimits().unread_bytes_max;
+    return HasReference(node) && !judge_.HasSeenAlteredData() && !judge_.promises_are_void();
   }
 
   std::span<const ModelStore::Change> ChangesAfter(Revision after, const SimNode& node) const {
     return reference().store().ChangesBetween(after, node.replica().machine().revision());
-  }
-
-  std::uint64_t StreamsFilled(const SimNode& node, const Effects& effects) {
-    const std::uint64_t max = node.config().watch_limits.unread_bytes_max;
-    std::uint64_t filled = 0;
-    for (const WatchResponse& response : effects.watch_answers) {
-      if (const auto found = state_.streams.find(response.stream); found != state_.streams.end()) {
-        std::uint64_t& unread = found->second.unread_bytes;
-        filled += unread < max && unread + response.bytes >= max ? 1U : 0U;
-        unread += response.bytes;
-      }
-    }
-    return filled;
   }
 
   // Adds the allowance of the stream's watches, up to the node's revision.

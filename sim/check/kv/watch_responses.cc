@@ -135,7 +135,6 @@ void WatchResponseChecker::Responded(NodeId node, const WatchResponse& response,
   if (stream == streams_.end()) {
     return;  // the stream has closed
   }
-  stream->second.sent_bytes += response.bytes;
   const Context context{node,         response.stream, compacted,  store,
                         memory_bytes, streams_,        was_fenced_};
   std::visit(
@@ -317,7 +316,7 @@ void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& body,
                  ? "the history is only compacted at " + RevisionName(context.store.compacted())
                  : "it only needs events from " + RevisionName(found->second.sent.Next()) + " on"));
   }
-  if (found->second.keeps_up && stream.sent_bytes < WatchLimits().unread_bytes_max) {
+  if (found->second.keeps_up) {
     throw context.Failure("watch-compaction", body.id,
                           "was canceled as compacted at " + RevisionName(body.compacted) +
                               ", although its client never fell behind");

@@ -30,8 +30,8 @@ class WatchResponseChecker {
   void Responded(NodeId node, const WatchResponse& response, Revision compacted,
                  const ModelStore& store, std::uint64_t memory_bytes = 0);
 
-  // A watch that started at the current revision is never canceled by a compaction, unless its client is slow or this
-  // is called, as it is when the node skips revisions.
+  // A watch that started at the current revision is never canceled by a compaction, unless this is called, as it is
+  // when clients are slow, or the node skips revisions.
   void MayFallBehind();
 
   // Sets what the node's cluster has been since the last call. A fence ends watches. Seeding and a promotion replace the
@@ -60,7 +60,6 @@ class WatchResponseChecker {
     std::deque<CreateWatch> creating;
     std::multiset<WatchId> canceling;
     std::map<WatchId, Watch> watches;
-    std::uint64_t sent_bytes = 0;
   };
   struct Context;
 

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/admission/budget.h"
 #include "sim/check/checker.h"
 #include "sim/check/kv/watch_responses.h"
 
@@ -16,7 +17,10 @@ class WatchChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Stops(const SimNode&, bool) override { state_ = {}; }
+  void Stops(const SimNode& node, bool) override {
+    state_ = {};
+    SetCause(unread_events_, node, false);
+  }
   void WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest& request) override {
     state_.responses.Requested(stream, request);
   }
@@ -32,9 +36,11 @@ class WatchChecker : public Checker {
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     const kv::History& history = node.replica().machine().store().history();
-    const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
-                                 HasTinyWindow(node) || context_.settings.paused_watchers != 0 ||
-                                 HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
+    RecordUnreadEvents(node, effects);
+    const bool may_fall_behind =
+        !std::exchange(state_.keeps_history, history.keeps_history()) ||
+        node.IsTouchedBy(Cause::kUnreadEvents, node.config().raft.heartbeat_interval) ||
+        HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
     if (HasReference(node) && reference().WasInactiveSince({})) {
       NoteModes(node.replica().machine().applied_index());
     }
@@ -64,7 +70,7 @@ class WatchChecker : public Checker {
     if (constexpr Duration kWithin = Milliseconds(2500); node.now() < compacted_at_ + kWithin) {
       return;
     }
-    if (!HasTinyWindow(node) &&
+    if (!node.IsTouchedBy(Cause::kUnreadEvents, node.now() - compacted_at_) &&
         context_.causes.IsFaultFree(node.now() - compacted_at_, node.now()) && IsChecked(node)) {
       state_.responses.CheckResumable(node.id(), state_.compacted, reference().store());
       if (reference().ModeAt(state_.applied) == kv::ClusterMode::kFenced) {
@@ -94,8 +100,20 @@ class WatchChecker : public Checker {
     state_.responses.SetClusterState(was_fenced, has_replaced_history);
   }
 
-  static bool HasTinyWindow(const SimNode& node) {
-    return node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;
+  // Further events may wait once the unread ones take half of a stream's window, or of what all streams share.
+  void RecordUnreadEvents(const SimNode& node, const Effects& effects) {
+    std::uint64_t unread = 0;
+    for (const auto& [stream, bytes] : state_.unread) {
+      unread += bytes;
+    }
+    for (const WatchResponse& response : effects.watch_answers) {
+      unread += response.bytes;
+    }
+    const WatchLimits& limits = node.config().watch_limits;
+    const std::uint64_t guaranteed =
+        Budget(node.config().memory_bytes_max).each_response_account / 2;
+    SetCause(unread_events_, node,
+             2 * unread >= std::min({limits.unread_bytes_max, limits.large_bytes_max, guaranteed}));
   }
   // A watch may see the key that alter-memory adds.
   bool IsChecked(const SimNode& node) const {
@@ -111,6 +129,7 @@ class WatchChecker : public Checker {
   };
   State state_;
   SimTime compacted_at_;
+  LastingCause unread_events_{Cause::kUnreadEvents};
 };
 
 // A waiter for a lock or an election watches its predecessor's key from a revision at which that key still exists.

@@ -40,8 +40,9 @@ class WarningChecker : public Checker {
     }
     std::string text(event);
     for (const server::Field& field : fields) {
-      if (field.name() == "operation" && field.value() == "auth") {
-        return;  // concurrent logins wait for each other's password hashes
+      if (field.name() == "operation" && field.value() == "auth" &&
+          node.IsTouchedBy(Cause::kSharedHashing, timeout * 9)) {
+        return;
       }
       if (field.name() == "client" && IsStalledClient(field.value())) {
         return;

@@ -117,10 +117,7 @@ class BacklogChecker : public Checker {
                              16 * judge_.canonical().BytesBetween(
                                       *state_.in_flight, node.replica().machine().applied_index()) >
                                  node.config().backlog_bytes_max);
-    if (std::exchange(is_paced_, is_paced) != is_paced) {
-      is_paced ? context_.causes.Begin(Cause::kBacklog, node.number())
-               : context_.causes.End(Cause::kBacklog, node.now(), node.number());
-    }
+    SetCause(backlog_, node, is_paced);
   }
 
   bool HasBacklog(const SimNode& node, std::uint64_t times = 1) const {
@@ -159,7 +156,7 @@ class BacklogChecker : public Checker {
   };
 
   State state_;
-  bool is_paced_ = false;
+  LastingCause backlog_{Cause::kBacklog};
 };
 
 // A leader whose log stores nothing for disk_stall_timeout steps down, if the others have committed without it. Any

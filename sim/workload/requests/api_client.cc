@@ -234,7 +234,7 @@ void ApiClient::Check(const CallStart& start, const net::CallStatus& status, Api
   if (member.restart_count() == start.restart_count) {
     call.election_timeout = member.config().raft.election_timeout;
   }
-  call.may_lack_space = user_.MayLackSpace();
+  call.may_lack_space = user_.MetLackOfSpace(start);
   if (absl::StrContains(status.text, kLimitExceeded)) {
     CheckLimitRefusal(start, status, call);
   } else if (const ApiVerdict verdict = CheckApiCall(judge.reference(), call);
@@ -296,14 +296,14 @@ void ApiClient::CheckUnexplained(const CallStart& start, const net::CallStatus& 
   if (IsUnavailable(error) || error == ApiError::kNoSpace) {
     // To check a permission, a member may need a leader. One that has joined cannot know that authentication is
     // disabled until it has applied the entry that added it.
-    const bool may_check = user_.settings().auth != 0 ||
+    const bool may_check = AnySince({}, [](const ModelAuth& auth) { return auth.is_enabled; }) ||
                            start.member.value > InitialMemberCount(user_.settings()) ||
                            user_.node(start.member).id() != start.member;
     user_.Require(!verdict.is_local || may_check || error == ApiError::kTransport, "health-report",
                   start, "it needs no other member, but responds \"" + status.text + "\" to",
                   call.request);
     if (error != ApiError::kTransport || !call.method.ends_with("/Defragment") ||
-        !user_.MayDelayDefragment()) {
+        !user_.Met(Cause::kPinnedData, start)) {
       user_.CheckUnavailable(start, status, error, call.request);
     }
     return;

@@ -235,7 +235,7 @@ void KeepTokenAlive(User& user, ApiClient& client) {
     const auto called =
         client.Call<pb::StatusResponse>(methods::kStatus.path, pb::StatusRequest(), start.member);
     if (!called.ok()) {
-      const bool has_excuse = called.error != ApiError::kInvalidToken || user.HasTinyLimits() ||
+      const bool has_excuse = called.error != ApiError::kInvalidToken || user.MetOverload(start) ||
                               !user.MustProgress(start) ||
                               client.AnySince(first, [revision](const ModelAuth& auth) {
                                 return auth.revision != revision;
@@ -285,7 +285,7 @@ void ReconnectWithExpiredToken(User& user, ApiClient& client) {
                    "\"" + status->text + "\" makes jetcd close this watch instead of logging in",
                    request);
     }
-    user.Require(responses > 0 || watches_per_stream > 1 || user.HasTinyLimits() ||
+    user.Require(responses > 0 || watches_per_stream > 1 || user.MetOverload(start) ||
                      !user.MustProgress(start),
                  "watch-resumption", start, "no response reports the expired token of this watch",
                  request);

@@ -207,7 +207,8 @@ class DoctorCheck {
     };
     const auto& members = membership_.members;
     return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
-           terms_led_ == judge_.terms_led() && !user_.HasTinyLimits() &&
+           terms_led_ == judge_.terms_led() &&
+           !user_.world.causes.TouchedAny(Cause::kOverload, SimTime()) &&
            std::ranges::all_of(members, is_at_its_address) && user_.MustProgress(start_) &&
            user_.world.liveness.targets().size() == members.size() &&
            std::ranges::all_of(members, agrees);
@@ -250,10 +251,15 @@ class DoctorCheck {
       return settings.auth != 0;
     }
     if (kind == &findings::kAlarmRaised) {
-      return HasAction(user_.world.plan, ClientAction::kAlarm);
+      return std::ranges::any_of(judge_.reference().auth_history(),
+                                 [](const auto& each) { return !each.second.alarms.empty(); });
     }
     if (kind == &findings::kBackupFailing || kind == &findings::kBackupOverdue) {
-      return !Find({finding.node})->flags().backup_dir.empty();
+      // A finding lasts until the next backup.
+      const SimNode& node = *Find({finding.node});
+      return node.IsTouchedBy(Cause::kFault,
+                              node.now() - start_.time + node.flags().backup_interval * 2) ||
+             node.disk().room() != Disk::kPlenty;
     }
     // A member remembers a node of another cluster for a minute.
     return kind == &findings::kMemberTrouble;

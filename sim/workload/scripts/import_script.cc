@@ -400,10 +400,9 @@ void Import(User& user) {
     if (source.IsHealthy(source_starts)) {
       const bool is_refused =
           !options.overwrite && absl::StrContains(result.error->text, "--overwrite");
-      // With so little history, each write to the source may compact the revision that is being compared.
+      // Each compaction may remove the revision that is being compared.
       const bool is_outpaced =
-          (user.settings().history_bytes != 0 || user.settings().data_bytes_max != 0) &&
-          absl::StrContains(result.error->text, "still differ");
+          user.store().compacted() > start && absl::StrContains(result.error->text, "still differ");
       const bool has_other_ttl = NamesShorterLease(world.judge.reference(), result.error->text);
       const bool has_busy_source =
           !options.once && absl::StrContains(result.error->text, "the source has changed");

@@ -232,14 +232,13 @@ class LastingAttempt {
   bool BeginCheck() {
     check_ = user_.Begin(member_);
     return user_.MustProgress(check_) &&
-           user_.node(member_).addresses().client.ToString() == address_ &&
-           (library_ == nullptr || !user_.HasTinyLimits());
+           user_.node(member_).addresses().client.ToString() == address_;
   }
 
   void Conclude(bool works, const char* subject, const char* symptom) const {
     if (works) {
       user_.world.probes.Count(Probe::kClientOutlastedFaults);
-    } else if (user_.MustProgress(check_)) {
+    } else if (user_.MustProgress(check_) && (library_ == nullptr || !user_.MetOverload(check_))) {
       user_.Fail("progress", absl::StrCat("began ", subject, " on node ", member_.value,
                                           " before the liveness phase, in which ", symptom));
     }

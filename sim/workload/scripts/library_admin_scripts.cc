@@ -102,7 +102,6 @@ class LibraryAdministrator {
     std::string last;  // the last chunk is the hash
     const bool gives_up = user_.OneIn(4);
     Instant end = user_.Deadline();  // for the next piece, since a tiny window makes the whole slow
-    user_.world.snapshots += user_.world.liveness.is_active() ? 1U : 0U;
     const auto saved = client().Snapshot(
         [&](std::string_view piece) {
           file += std::exchange(last, piece);
@@ -110,11 +109,10 @@ class LibraryAdministrator {
           return !gives_up;
         },
         {.cancelled = [this, &end] { return user_.process.Now() >= end; }});
-    // Two snapshots may be in progress already.
     const bool may_fail =
         gives_up || !library_.IsHealthy(starts_) ||
         (saved.not_done() != nullptr && saved.not_done()->kind == net::ErrorKind::kOverloaded &&
-         user_.MayHaveTooManySnapshots());
+         user_.world.causes.TouchedAny(Cause::kThirdSnapshot, starts_.front().time));
     if (!saved.done()) {
       Expect(may_fail, "a snapshot has failed in a healthy cluster: " + saved.error()->text);
     } else {

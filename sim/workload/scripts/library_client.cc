@@ -226,7 +226,7 @@ bool LibraryClient::IsClusterHealthy(const std::vector<CallStart>& starts) const
       return false;
     }
   }
-  return !connections_->is_disconnected && !user_.HasTinyLimits();
+  return !connections_->is_disconnected && !user_.MetOverload(starts.front());
 }
 
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
@@ -245,7 +245,7 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
       (excuses.needs_route || client_->options().attempt_timeout < user_.election_timeout() / 10);
   const bool gives_up = excuses.gives_up || (excuses.cancels && error->kind != kDeadline);
   const bool is_explained =
-      (error->kind == kNoSpace && user_.MayLackSpace()) ||
+      (error->kind == kNoSpace && user_.MetLackOfSpace(starts.front())) ||
       (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route);
   // Lost responses excuse the loss of a session only in a call that is long enough for it to expire.
   const Duration took = user_.world.scheduler.now() - starts.front().time;

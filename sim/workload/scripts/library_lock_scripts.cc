@@ -50,11 +50,12 @@ class Contender {
       const net::Error error = *acquired.error();
       Require(user_, error.kind != net::ErrorKind::kInvalid, "refusal-reason",
               "a wait for " + name_ + " has failed: " + error.text);
-      Require(user_,
-              user_.process.Now() >= gives_up ||
-                  (error.kind == net::ErrorKind::kNoSpace && user_.MayLackSpace()) ||
-                  error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),
-              "progress", "a wait for " + name_ + " has failed early: " + error.text);
+      Require(
+          user_,
+          user_.process.Now() >= gives_up ||
+              (error.kind == net::ErrorKind::kNoSpace && user_.MetLackOfSpace(starts.front())) ||
+              error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),
+          "progress", "a wait for " + name_ + " has failed early: " + error.text);
       const std::vector<kv::KeyValue> queue =
           KeysAt(user_.store(), {name_ + "/", name_ + "0"}, user_.store().revision());
       const bool is_queued = std::ranges::any_of(

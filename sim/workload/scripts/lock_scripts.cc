@@ -54,7 +54,7 @@ class WaitingCall {
       return false;
     }
     const bool has_excuse =
-        !must_outlive_token_ || user_.HasTinyLimits() || !user_.MustProgress(start);
+        !must_outlive_token_ || user_.MetOverload(start) || !user_.MustProgress(start);
     user_.Require(has_excuse, "permissions", start,
                   "\"" + status.text + "\" has ended the accepted call", request);
     return true;
@@ -206,7 +206,7 @@ class Waiter {
     }
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
-    if (OwnKey().has_value() && !user_.HasTinyLimits() && user_.MustProgress(start_)) {
+    if (OwnKey().has_value() && !user_.MetOverload(start_) && user_.MustProgress(start_)) {
       user_.Fail("lock-progress",
                  absl::StrCat("canceled its wait on node ", start_.member.value, " for ", name_,
                               ", but its key ", key_, " is still in the queue"),
@@ -458,10 +458,9 @@ void ObserveElection(User& user) {
                              std::pair(key.create_revision(), key.mod_revision());
     user.Require(was_elected && is_in_order, kElectionProperty, start,
                  "after " + ToText(last) + " an observer gets", response);
-    // An observer whose watch is compacted, or falls behind a small window, continues at the current value.
+    // An observer whose watch is compacted, or falls behind, continues at the current value.
     const bool may_skip = std::cmp_greater(user.store().compacted().value, last.mod_revision()) ||
-                          user.node(start.member).config().watch_limits.unread_bytes_max <
-                              WatchLimits().unread_bytes_max;
+                          user.Met(Cause::kUnreadEvents, start);
     user.Require(key.create_revision() != last.create_revision() || key.key() != last.key() ||
                      key.version() <= last.version() + 1 || may_skip,
                  kElectionProperty, start,

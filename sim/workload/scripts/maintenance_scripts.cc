@@ -125,9 +125,9 @@ void SaveSnapshot(User& user) {
       !status.has_value() || !status->ok()) {
     // Disks fail and fill up, and two snapshots may be in progress.
     const bool may_fail =
-        messages_max != kMany || !user.MustProgress(start) || user.HasTinyLimits() ||
+        messages_max != kMany || !user.MustProgress(start) || user.MetOverload(start) ||
         (status.has_value() && status->code == absl::StatusCode::kResourceExhausted &&
-         user.MayHaveTooManySnapshots());
+         user.Met(Cause::kThirdSnapshot, start));
     const std::string text = status.has_value() ? status->text : "";
     user.Require(may_fail || user.node(start.member).disk().Explains(text), "backup", start,
                  "\"" + text + "\" is the response to", request);

@@ -480,10 +480,8 @@ void CheckWithUnreadLists(User& user) {
   const std::set<std::uint64_t> abandoned = port()->AbandonedReads();
   pb::RangeRequest get;
   get.set_key("k0");
-  // With lower limits, the lists occupy all request slots of their connection.
-  if (user.settings().tiny_thresholds != 2 &&
-      user.node(start.member).config().limits.pending_requests_max >=
-          Limits().pending_requests_max) {
+  // The lists may occupy all request slots of their connection.
+  if (!user.world.causes.TouchedAny(Cause::kOverload, SimTime())) {
     const auto called = user.Call<pb::RangeResponse>(start.member, methods::kRange.path, get);
     if (!called.ok()) {
       user.CheckUnavailable(called, get);

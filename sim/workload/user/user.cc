@@ -103,7 +103,7 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
                                                 request.SerializeAsString(), parameters);
   const Duration took = world.scheduler.now() - start.time;
-  const bool may_wait = method.ends_with("/Defragment") && MayDelayDefragment();
+  const bool may_wait = method.ends_with("/Defragment") && Met(Cause::kPinnedData, start);
   if (MustProgress(start) && !may_wait && took > election_timeout() * 2) {
     Fail("progress",
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
@@ -125,7 +125,6 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
 
 std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view method) {
   CountCall();
-  world.snapshots += world.liveness.is_active() && method.ends_with("/Snapshot") ? 1U : 0U;
   net::CallParameters parameters;
   required_leader_ = !method.starts_with("/lockstep.") && OneIn(2);
   if (required_leader_) {
@@ -224,13 +223,13 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
           world.judge.reference().WasInactiveSince(MustProgress(start) ? start.index : Index());
       break;
     case ApiError::kNoSpace:
-      has_reason = MayLackSpace();
+      has_reason = MetLackOfSpace(start);
       break;
     case ApiError::kResponseTooLarge:
       has_reason = store().bounds_replies();
       break;
     case ApiError::kTooManyRequests:
-      has_reason = has_reason || HasTinyLimits();
+      has_reason = has_reason || MetOverload(start);
       break;
     default:
       has_reason = false;
@@ -249,35 +248,18 @@ void User::RunTask(const std::function<void()>& body) const {
   }
 }
 
-bool User::MayLackSpace() const {
-  const auto has_lacked_space = [](const std::unique_ptr<SimNode>& each) {
-    return each->IsTouchedBy(Cause::kNoSpace, each->now() - SimTime());
+bool User::MetLackOfSpace(const CallStart& start) const {
+  // Outside the liveness phase, a member may be in any committed state.
+  const std::map<Index, ModelAuth>& history = world.judge.reference().auth_history();
+  const auto first =
+      MustProgress(start) ? std::prev(history.upper_bound(start.index)) : history.begin();
+  const auto has_alarm = [](const auto& each) {
+    return std::ranges::count(each.second.alarms, kv::Alarm::Type::kNoSpace, &kv::Alarm::type) != 0;
   };
-  return settings().data_bytes_max != 0 || std::ranges::any_of(world.nodes, has_lacked_space) ||
-         HasAction(world.plan, ClientAction::kAlarm);
-}
-
-bool User::MayHaveTooManySnapshots() const {
-  return world.snapshots > 2 || HasAction(world.plan, ClientAction::kStalledClient);
-}
-
-bool User::MayDelayDefragment() const {
-  const auto is_unhealthy_member = [this](const std::unique_ptr<SimNode>& each) {
-    return !world.liveness.IsTarget(each->number()) &&
-           world.judge.committed_membership().Find(each->id()) != nullptr;
-  };
-  return HasAction(world.plan, ClientAction::kStalledClient) ||
-         HasAction(world.plan, ClientAction::kEtcdSnapshot) ||
-         HasAction(world.plan, ClientAction::kLargeRevision) ||
-         std::ranges::any_of(world.nodes, is_unhealthy_member);
-}
-
-bool User::HasTinyLimits() const {
-  const auto has_lowered_limits = [](const std::unique_ptr<SimNode>& each) {
-    return each->config().limits.pending_requests_max < kCoreDefaults.limits.pending_requests_max ||
-           each->config().raft.uncommitted_bytes_max < kCoreDefaults.raft.uncommitted_bytes_max;
-  };
-  return settings().tiny_thresholds == 2 || std::ranges::any_of(world.nodes, has_lowered_limits);
+  const SimTime since = start.time - election_timeout();
+  return world.causes.TouchedAny(Cause::kFull, since) ||
+         world.causes.TouchedAny(Cause::kNoSpace, since) ||
+         std::any_of(first, history.end(), has_alarm);
 }
 
 }  // namespace lockstep::sim

@@ -40,6 +40,7 @@ struct UserWorld {
   Scheduler& scheduler;
   RpcNetwork& calls;
   const LivenessPhase& liveness;
+  const Causes& causes;
   const Judge& judge;
   ProbeCounts& probes;
   story::TraceRecorder& recorder;
@@ -52,7 +53,6 @@ struct UserWorld {
   std::set<std::string> refused_values = {};          // values of puts that certainly had no effect
   std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
   std::set<std::string> values_put_once = {};         // values written through the client library
-  std::uint64_t snapshots = 0;                        // requested in the liveness phase
   std::set<LeaseId> disturbed_leases =
       {};  // `revoke-any` has chosen the lease, or `delete-any` one of its keys
   std::size_t lasting_checks = 0;  // scripts for which the liveness phase must wait
@@ -193,15 +193,18 @@ class User {
   bool MustProgress(const CallStart& start) const {
     return world.liveness.Covers(start.time) && world.liveness.IsTarget(start.member);
   }
-  // Whether the plan's limits are so low that this load may be refused as overloaded.
-  bool HasTinyLimits() const;
-  // Whether the plan has a quota, a full disk or an alarm.
-  bool MayLackSpace() const;
-  // Whether a member may already be sending two snapshots in the liveness phase.
-  bool MayHaveTooManySnapshots() const;
-  // Whether the plan has a client that streams snapshots, or a revision whose paced compaction takes over a second.
-  // A lasting fault may also keep a Raft snapshot from finishing.
-  bool MayDelayDefragment() const;
+  // Whether the cause has touched the called member since the call began.
+  bool Met(Cause cause, const CallStart& start) const {
+    return node(start.member)
+        .IsTouchedBy(cause, world.scheduler.now() - start.time + Microseconds(1));
+  }
+  // Whether any member has been overloaded since then, or so shortly before that a client may still be retrying.
+  bool MetOverload(const CallStart& start) const {
+    return world.causes.TouchedAny(Cause::kOverload, start.time - election_timeout() * 2);
+  }
+  // Whether any member has lacked space since then, or the cluster has had that alarm.
+  bool MetLackOfSpace(const CallStart& start) const;
+
   // Runs `body`. Once a fault has altered a member's data, a Violation only ends the task, because that member
   // contradicts the model until digests are compared.
   void RunTask(const std::function<void()>& body) const;

@@ -100,6 +100,20 @@ class CheckersTest : public testing::Test {
   RequestId request_{1000};
 };
 
+TEST_F(CheckersTest, OnlyRequestsThatReachALimitAreAnOverload) {
+  const SimNode& leader = world_.cluster().node(leader_);
+  const std::size_t limit = leader.driver().limits().queued_requests_max;
+  Inject(leader_, &NodeListener::RequestsQueued, limit - 1);
+  EXPECT_FALSE(world_.cluster().causes().TouchedAny(Cause::kOverload, SimTime()));
+
+  Inject(leader_, &NodeListener::RequestsQueued, std::size_t{1});
+  EXPECT_TRUE(leader.IsTouchedBy(Cause::kOverload, Duration()));
+  EXPECT_FALSE(world_.cluster().node(follower_).IsTouchedBy(Cause::kOverload, Seconds(5)));
+
+  InjectRequest(leader_, Read{.keys = {"k0"}});
+  EXPECT_FALSE(leader.IsTouchedBy(Cause::kOverload, Duration()));
+}
+
 #define EXPECT_VERDICT(verdict, part) EXPECT_PRED_FORMAT2(testing::IsSubstring, part, verdict)
 
 TEST_F(CheckersTest, FindsAStaleRead) {
