@@ -59,6 +59,9 @@ bool RunCleanStopDrill(const SimNode& node, const Judge& judge, Random random);
 // Starts corrupted copies of `node`. Returns false if its files are already unusable. REQUIRES: node.running().
 bool RunCorruptionDrill(const SimNode& node, const Judge& judge, Random random);
 
+// Starts a member with and without --force-new-cluster.
+void RunForceNewClusterDrill(Random random);
+
 // Deletes, restores and moves etcd's member/ directory and wal-dir between starts.
 void RunMemberDirectoryDrill(Random random);
 
@@ -87,6 +90,9 @@ void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
 
 // Checks that state.db respects the reserve of a nearly full disk, and frees space after deletes.
 void RunSpaceDrill(Random random);
+
+// Starts a member on the directory layout of an earlier release.
+void RunUpgradeDrill(Random random);
 
 }  // namespace lockstep::sim
 

@@ -62,6 +62,8 @@ void BackUpAndRestore(ActiveFault& active) {
 
 void ReplaceMemberDirectory(ActiveFault& active) {
   RunMemberDirectoryDrill(RandomOf(active));
+  RunUpgradeDrill(RandomOf(active).Child(4));
+  RunForceNewClusterDrill(RandomOf(active).Child(5));
   active.targets.probes.Count(Probe::kMemberDirectoryReplaced);
 }
 

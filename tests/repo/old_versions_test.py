@@ -29,7 +29,7 @@ EXCEPTIONS = {
     ('core/raft/membership.h', 'rules == 1'): 'every cluster has this version before its first entry',
     ('core/raft/membership.cc', 'rules() == 0'): 'the encoding of that version',
     ('server/node/datadir/member_file.cc', 'release 0.3'): 'a line that stored files have',
-    ('sim/drills/member_directory_drill.cc', 'release 0.2'): 'the drill that opens the files of that release',
+    ('sim/drills/upgrade_drill.cc', 'release 0.2'): 'the drill that opens the files of that release',
     ('storage/sqlite/database_file.cc', 'release 0.2'): 'the remedy for a format that no release wrote',
 }
 
