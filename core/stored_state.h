@@ -66,6 +66,8 @@ struct ValuesLoaded {
   std::vector<Bytes> values;  // one for each row; empty if state.db does not have it
 };
 
+inline constexpr std::uint64_t kMaintenanceCopiedBytesMax = 16 << 20;
+
 // Background work on state.db: verify about `scrub_bytes`, from where the last step ended, and return some free space
 // to the file system. Report completion with Replica::Maintained().
 struct Maintenance {
@@ -74,10 +76,13 @@ struct Maintenance {
   // A random number that selects the block at which a pass begins. No position is stored, so a node that always began at
   // the first block, and restarts more often than a pass takes, would never verify the last.
   std::uint64_t scrub_origin = 0;
+  // About how much live data the step may copy to free space.
+  std::uint64_t copied_bytes_max = kMaintenanceCopiedBytesMax;
 };
 struct MaintenanceResult {
   bool ends_pass = false;          // the scrub has verified all rows
   bool has_space_to_free = false;  // another step may free space, even without a write before it
+  bool has_copied_much = false;    // at least half of Maintenance::copied_bytes_max
 };
 
 // The result of storing a ReceivedPart.

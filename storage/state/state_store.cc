@@ -33,10 +33,10 @@ namespace {
 constexpr std::uint64_t kWalPagesWorthMoving = 1000;
 // It waits so long for loads in flight. A snapshot's view lasts longer, and is not waited for to its end.
 constexpr std::uint64_t kLoadWaitMs = 50;
-// A step of maintenance cleans about this much. A checkpoint cleans half as much as it adds, which keeps up with it.
-constexpr std::uint64_t kCleanedBytesPerStep = 16 << 20;
 // A step of defragmentation rewrites about this many pages, 8 MiB, or erases in as many.
 constexpr std::uint64_t kDefragmentedPagesPerStep = 2048;
+// It then copies about this much to shrink the file. Each of these bytes is read and written several times.
+constexpr std::uint64_t kDefragmentationCopiedBytes = 1 << 20;
 
 struct Statements {
   explicit Statements(const Connection& connection)
@@ -136,12 +136,18 @@ class StateStore::Impl {
   absl::Status Lift();
   absl::Status TryLower();
   absl::StatusOr<MaintenanceResult> TryMaintain(const Maintenance& maintenance);
-  // Does one step of returning space to the file system. Returns whether another may free more.
-  absl::StatusOr<bool> FreeSpace();
+  // Does one step of returning space to the file system.
+  absl::StatusOr<MaintenanceResult> FreeSpace(std::uint64_t copied_bytes_max);
+  // Frees up to `pages`, but stops once the write-ahead log has grown to about `copied_bytes_max`.
+  absl::Status ShrinkWithin(std::uint64_t pages, std::uint64_t copied_bytes_max);
+  std::uint64_t WalBytes() const {
+    return static_cast<std::uint64_t>(writer_->wal_pages()) * moved_.page_bytes;
+  }
   absl::StatusOr<DefragmentResult> TryDefragment();
   absl::Status RewriteBlocks(const BlockWriter::RewritePlan& plan);
-  // `cleaned_bytes` is in addition to the delta's own share.
-  absl::Status TryApply(const kv::Delta& delta, std::uint64_t cleaned_bytes = 0);
+  // A checkpoint cleans half as much as it adds, which keeps up with it. `cleaned_bytes` is in addition to that.
+  absl::Status TryApply(const kv::Delta& delta, std::uint64_t merged_bytes_max,
+                        std::uint64_t cleaned_bytes = 0);
   ValueFileSet::Cleaning PlanCleaning(std::uint64_t bytes) const {
     const std::optional<std::uint32_t> pinned = statements_->files.pins().last_file_of_view();
     return statements_->files.PlanCleaning(
@@ -453,39 +459,44 @@ absl::StatusOr<MaintenanceResult> StateStore::Impl::Maintain(const Maintenance& 
 }
 
 absl::StatusOr<MaintenanceResult> StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
-  MaintenanceResult result;
+  bool ends_pass = false;
   if (maintenance.scrub_bytes > 0) {
     const StateBlockMap& blocks = statements_->At(stored_.side).blocks();
-    LOCKSTEP_ASSIGN_OR_RETURN(result.ends_pass,
+    LOCKSTEP_ASSIGN_OR_RETURN(ends_pass,
                               scrubber_.Step(*writer_, stored_.side, blocks, maintenance));
   }
   is_disk_short_ = maintenance.is_disk_short;
-  LOCKSTEP_ASSIGN_OR_RETURN(result.has_space_to_free, FreeSpace());
+  LOCKSTEP_ASSIGN_OR_RETURN(MaintenanceResult result, FreeSpace(maintenance.copied_bytes_max));
+  result.ends_pass = ends_pass;
   return result;
 }
 
-absl::StatusOr<bool> StateStore::Impl::FreeSpace() {
+absl::StatusOr<MaintenanceResult> StateStore::Impl::FreeSpace(std::uint64_t copied_bytes_max) {
   LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
   const std::uint64_t to_shrink = PagesToShrink(pages, disk_free_bytes_);
+  const ValueFileSet::Cleaning cleaning = PlanCleaning(copied_bytes_max);
   const bool tidies = (statements_->At(stored_.side).has_deferred() && TidyBytesMax() > 0) ||
-                      !PlanCleaning(kCleanedBytesPerStep).files.empty();
+                      !cleaning.files.empty();
   // Both free space only once the write-ahead log is moved. Until then they take space.
   if (is_pinned_ || tidies || to_shrink > 0 || statements_->files.HasUnused()) {
     LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
   }
   if (is_pinned_) {
-    return true;
+    return MaintenanceResult{.has_space_to_free = true};
   }
   if (tidies) {
     kv::Delta unchanged;
     unchanged.summary = stored_.summary;
     unchanged.membership = stored_.membership;
-    LOCKSTEP_RETURN_IF_ERROR(TryApply(unchanged, kCleanedBytesPerStep));
+    LOCKSTEP_RETURN_IF_ERROR(
+        TryApply(unchanged, std::min(TidyBytesMax(), copied_bytes_max), copied_bytes_max));
   }
   const bool has_shrunk = to_shrink > 0;
   if (has_shrunk) {
-    LOCKSTEP_RETURN_IF_ERROR(Shrink(*writer_, to_shrink));
+    LOCKSTEP_RETURN_IF_ERROR(ShrinkWithin(to_shrink, copied_bytes_max));
   }
+  const bool has_copied_much =
+      (tidies || has_shrunk) && std::max(cleaning.bytes, WalBytes()) >= copied_bytes_max / 2;
   // A busy node reuses its write-ahead log, and an idle one gives that space back too.
   constexpr int kIdleSteps = 3;
   idle_steps_ = std::min(idle_steps_ + 1, kIdleSteps + 1);
@@ -495,7 +506,21 @@ absl::StatusOr<bool> StateStore::Impl::FreeSpace() {
     LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
   }
   // The step after the truncation may have the space for work that has not fitted so far.
-  return is_pinned_ || has_shrunk || idle_steps_ <= kIdleSteps;
+  return MaintenanceResult{
+      .has_space_to_free = is_pinned_ || has_shrunk || idle_steps_ <= kIdleSteps,
+      .has_copied_much = has_copied_much};
+}
+
+// A free page at the end of the file is dropped at no cost, but a used one is copied. Only the result shows which it was.
+absl::Status StateStore::Impl::ShrinkWithin(std::uint64_t pages, std::uint64_t copied_bytes_max) {
+  const std::uint64_t batch_max = std::max<std::uint64_t>(copied_bytes_max / moved_.page_bytes, 1);
+  do {
+    const std::uint64_t batch = std::min(pages, batch_max);
+    LOCKSTEP_RETURN_IF_ERROR(Shrink(*writer_, batch));
+    LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts left, statements_->pages.Count());
+    pages = std::min(pages - batch, left.free);
+  } while (pages > 0 && WalBytes() < copied_bytes_max / 2);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<DefragmentResult> StateStore::Impl::Defragment() {
@@ -527,7 +552,8 @@ absl::StatusOr<DefragmentResult> StateStore::Impl::TryDefragment() {
   LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
   const std::uint64_t to_shrink =
       pages.free == 0 || TidyBytesMax() == 0 ? 0 : PagesToShrinkFully(pages, disk_free_bytes_);
-  LOCKSTEP_RETURN_IF_ERROR(to_shrink == 0 ? absl::OkStatus() : Shrink(*writer_, to_shrink));
+  LOCKSTEP_RETURN_IF_ERROR(to_shrink == 0 ? absl::OkStatus()
+                                          : ShrinkWithin(to_shrink, kDefragmentationCopiedBytes));
   LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kTruncated));
   if (is_pinned_) {
     return DefragmentResult::kInProgress;
@@ -604,7 +630,7 @@ absl::Status StateStore::Impl::ReadKeyRows(const TakeRow& take,
 absl::Status StateStore::Impl::Apply(const kv::Delta& delta) {
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   CORE_ASSERT(statements_ != nullptr);
-  LOCKSTEP_RETURN_IF_ERROR(Remember(TryApply(delta)));
+  LOCKSTEP_RETURN_IF_ERROR(Remember(TryApply(delta, TidyBytesMax())));
   LOCKSTEP_RETURN_IF_ERROR(Remember(statements_->files.DeleteUnpinned()));
   return Remember(MoveWal());
 }
@@ -667,7 +693,8 @@ absl::StatusOr<Transaction> StateStore::Impl::Begin() {
   return Transaction::Begin(&statements_->transaction);
 }
 
-absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cleaned_bytes) {
+absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t merged_bytes_max,
+                                        std::uint64_t cleaned_bytes) {
   CORE_ASSERT(delta.summary.applied_index >= stored_.summary.applied_index);
   CORE_ASSERT(delta.summary.revision >= stored_.summary.revision);
   StoredSummary stored = stored_;
@@ -686,7 +713,7 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cl
     statements_->files.BeginFile();
   }
   BlockWriter& blocks = statements_->At(stored_.side);
-  LOCKSTEP_RETURN_IF_ERROR(blocks.Apply(delta, TidyBytesMax()));
+  LOCKSTEP_RETURN_IF_ERROR(blocks.Apply(delta, merged_bytes_max));
   for (const std::uint32_t file : cleaning.files) {
     LOCKSTEP_RETURN_IF_ERROR(blocks.Clean(file));
   }

@@ -14,12 +14,12 @@ class MaintenanceScheduleTest : public testing::Test {
   static Instant At(std::int64_t seconds) { return Instant() + Seconds(seconds); }
 
   // Does the next step when it is due, and returns it.
-  Maintenance Step(const MaintenanceResult& result) {
+  Maintenance Step(const MaintenanceResult& result, Duration takes = {}) {
     const Instant now = schedule_.deadline();
     EXPECT_FALSE(schedule_.BeginStep(now + Duration{-1}).has_value());
     const Maintenance step = schedule_.BeginStep(now).value();
     EXPECT_EQ(schedule_.deadline(), Instant::Never());
-    schedule_.EndStep(result, now);
+    schedule_.EndStep(result, now + takes);
     return step;
   }
 
@@ -40,6 +40,31 @@ TEST_F(MaintenanceScheduleTest, ScrubsLessWhileAMemberCatchesUp) {
   EXPECT_EQ(schedule_.BeginStep(At(1), /*is_catching_up=*/true).value().scrub_bytes, 128U << 10);
   schedule_.EndStep({}, At(1));
   EXPECT_EQ(Step({}).scrub_bytes, 1U << 20);
+}
+
+TEST_F(MaintenanceScheduleTest, ScrubsLessBesideWritesOnASlowDisk) {
+  const auto step_after_write = [this](Duration takes) {
+    schedule_.StateWritten(schedule_.deadline() - Milliseconds(1));
+    return Step({}, takes).scrub_bytes;
+  };
+  EXPECT_EQ(step_after_write(Milliseconds(800)), 1U << 20);
+  EXPECT_EQ(step_after_write(Seconds(10)), 256U << 10);
+  EXPECT_EQ(step_after_write(Milliseconds(1)), 128U << 10);
+  EXPECT_EQ(step_after_write(Seconds(10)), 1U << 20);
+  EXPECT_EQ(Step({}).scrub_bytes, 1U << 20) << "an idle member keeps its rate";
+}
+
+TEST_F(MaintenanceScheduleTest, CopiesAsMuchAsTheDiskHasShownToDoQuickly) {
+  constexpr MaintenanceResult kFull{.has_space_to_free = true, .has_copied_much = true};
+  for (int step = 0; step < 3; ++step) EXPECT_EQ(Step({}).copied_bytes_max, 1U << 20);
+  for (const std::uint64_t mib : {1U, 2U, 4U, 8U, 16U, 16U}) {
+    EXPECT_EQ(Step(kFull).copied_bytes_max, mib << 20);
+  }
+  EXPECT_EQ(Step(kFull, Seconds(1)).copied_bytes_max, 16U << 20);
+  EXPECT_EQ(Step({}).copied_bytes_max, 8U << 20);
+  for (const std::uint64_t kib : {1024U, 512U, 256U, 256U}) {
+    EXPECT_EQ(Step(kFull, Seconds(1)).copied_bytes_max, kib << 10);
+  }
 }
 
 TEST_F(MaintenanceScheduleTest, ZeroIntervalScrubsContinuously) {

@@ -161,6 +161,27 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
   EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
 }
 
+TEST_F(StateValuesTest, AStepOfShrinkingCopiesAboutItsLimit) {
+  constexpr std::uint64_t kLimit = 1 << 20;
+  Fill(1000, 10'000);
+  Fill(1000, 10'000);  // at the end of the file
+  ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
+  const std::uint64_t full = FileBytes();
+  EXPECT_TRUE(state().Maintain({.copied_bytes_max = kLimit}).value().has_copied_much);
+  EXPECT_LE(FileBytes(), full - kLimit / 2);
+  EXPECT_GE(FileBytes(), full - 2 * kLimit);
+  ASSERT_EQ(Open(Data::kRows), absl::OkStatus());
+  EXPECT_EQ(store_->TakeStored().image, logged_.machine.ToImage());
+}
+
+TEST_F(StateValuesTest, FreePagesAtTheEndDoNotCountAsCopied) {
+  Put("first", "");
+  Fill(1000, 10'000);
+  Fill(1000, 0);
+  EXPECT_FALSE(state().Maintain({.copied_bytes_max = 1 << 20}).value().has_copied_much);
+  EXPECT_LT(FileBytes(), 500'000U);
+}
+
 TEST_F(StateValuesTest, FreeBytesFollowEachCommitAndHoldNoReadLock) {
   Fill(100, 10'000);
   EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
