@@ -45,6 +45,11 @@ void SpilledLog::Append(const Log& log, Index after, Index last, std::uint64_t c
     } while (after < last && log.At(after.Next()).term == term &&
              next_offset_ - offset < chunk_bytes);
     chunks_.push_back({write.chunk, write.base, {after, term}, offset});
+    // A follower that needs the chunk next must not wait for the disk. Otherwise ReadAhead() evicts it.
+    Log& kept = in_memory_[write.chunk].emplace(write.base);
+    for (const Entry& entry : write.entries) {
+      kept.Append(entry);
+    }
     jobs.emplace_back(std::move(write));
   }
 }

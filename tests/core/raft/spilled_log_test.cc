@@ -1,9 +1,12 @@
 // A leader keeps on disk the entries that its followers need, and serves them from there.
 
+#include "core/raft/spilled_log.h"
+
 #include <gtest/gtest.h>
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "tests/core/raft/raft_cluster.h"
 
@@ -120,6 +123,24 @@ TEST_F(SpilledLogTest, ALeaderThatStepsDownDropsItsChunks) {
   cluster_.Isolate(1);
   cluster_.Run(Seconds(3));
   EXPECT_TRUE(cluster_.spilled(1).empty());
+}
+
+TEST(SpilledChunksTest, AChunkThatAFollowerNeedsNextIsNotReadBack) {
+  Log log;
+  for (Index index{1}; index <= Index{10}; index = index.Next()) {
+    log.Append({index, Term{1}, {}, EntryKind::kCommand, Bytes::Copy("entry")});
+  }
+  SpilledLog spilled;
+  std::vector<SpillJob> jobs;
+  spilled.Append(log, Index(), Index{10}, /*chunk_bytes=*/1, jobs);
+  jobs.clear();
+  spilled.ReadAhead(std::vector{Index{2}}, jobs);
+  EXPECT_TRUE(jobs.empty());
+  ASSERT_NE(spilled.FindAfter(Index{2}), nullptr);
+  EXPECT_EQ(spilled.FindAfter(Index{2})->At(Index{3}), log.At(Index{3}));
+  EXPECT_EQ(spilled.FindAfter(Index{9}), nullptr);
+  spilled.ReadAhead({}, jobs);
+  EXPECT_FALSE(spilled.is_being_read());
 }
 
 }  // namespace
