@@ -54,6 +54,10 @@ struct Settings {
   std::int64_t nodes = 3;
   std::int64_t spares = 0;  // the last nodes, which are not initial members
   std::int64_t bootstrap = kBootstrapStatic;
+  std::int64_t etcd_srv = 0;     // 0 or 1: nodes with etcd's flags use --discovery-srv
+  std::int64_t dns_aliases = 0;  // 0 or 1: machines that bootstrap see different SRV records
+  std::int64_t auto_move = 1;    // 0 or 1
+  std::int64_t start_day = 0;    // since 1 January 2000
   std::int64_t member_api_etcd_permille = 0;  // share of operator requests sent to etcd's API
   std::int64_t clients = 3;
   std::int64_t keys = 5;

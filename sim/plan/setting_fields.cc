@@ -33,6 +33,18 @@ const std::vector<SettingField>& SettingFields() {
        "How the initial members start. 0: `--node-id` and `--peer`; 1: `--discover`; 2: "
        "`--discovery-srv`; 3: etcd's flags.",
        &Settings::bootstrap, kBootstrapStatic, kBootstrapAsEtcd},
+      {"etcd_srv", "1: nodes with etcd's flags find their initial cluster by `--discovery-srv`.",
+       &Settings::etcd_srv, 0, 1},
+      {"dns_aliases",
+       "1: during a bootstrap, some SRV responses give a machine's name in place of its IP "
+       "address, so that proposals compete.",
+       &Settings::dns_aliases, 0, 1},
+      {"auto_move", "0: a node starts at a new peer address only once the operator confirms that.",
+       &Settings::auto_move, 0, 1},
+      {"start_day",
+       "The date of the wall clocks, in days since 1 January 2000. Unless it is 0, each further "
+       "cluster is one more day ahead.",
+       &Settings::start_day, 0, 36'500},
       {"member_api_etcd_permille", "Operators' requests that go to etcd's API.",
        &Settings::member_api_etcd_permille, 0, 1000},
       {"clients", "Client processes.", &Settings::clients, 1, 100},

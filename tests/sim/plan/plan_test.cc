@@ -129,6 +129,8 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.repair = 0;
     expected.spills_log = expected.spill_rots = 0;
     expected.bootstrap = kBootstrapStatic;
+    expected.etcd_srv = expected.dns_aliases = expected.start_day = 0;
+    expected.auto_move = 1;
     expected.member_api_etcd_permille = 0;
     expected.node_tasks = 0;
     expected.tiny_thresholds = 0;
