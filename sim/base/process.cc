@@ -104,7 +104,7 @@ Instant Process::Now() {
 }
 
 Duration Process::UnixTime() {
-  return kUnixTimeAtStart + Duration{scheduler_.now().ns} + wall_clock_error;
+  return scheduler_.unix_time_at_start() + Duration{scheduler_.now().ns} + wall_clock_error;
 }
 
 std::unique_ptr<net::Monitor> Process::NewMonitor() {

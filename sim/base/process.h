@@ -27,8 +27,6 @@ std::string WithIpAddress(const std::string& address);
 
 class Process final : public net::Environment {
  public:
-  static constexpr Duration kUnixTimeAtStart = Seconds(946'684'800);  // the year 2000
-
   // `clock` is null for true time. `scheduler` and `clock` must outlive the process, and the process
   // its monitors and tasks.
   Process(Scheduler& scheduler, const Clock* clock, const Random& random);

@@ -39,12 +39,15 @@ struct Event {
 class Scheduler {
  public:
   Scheduler() = default;
-  // Shares the time and the events of `world`, and marks those that it adds with `cluster`.
-  Scheduler(const Scheduler& world, std::uint16_t cluster)
-      : queue_(world.queue_), cluster_(cluster) {}
+  // Shares the time and the events of `world`, and marks those that it adds with `cluster`. Its time 0 is `start_day`
+  // days after 1 January 2000.
+  Scheduler(const Scheduler& world, std::uint16_t cluster, std::int64_t start_day)
+      : queue_(world.queue_), cluster_(cluster), start_day_(start_day) {}
 
   // Time only moves in Pop().
   SimTime now() const { return queue_->now; }
+  // What a correct wall clock reads at time 0.
+  Duration unix_time_at_start() const { return Seconds(946'684'800 + start_day_ * 24 * 3600); }
 
   // Events popped so far.
   std::uint64_t popped() const { return queue_->popped; }
@@ -85,6 +88,7 @@ class Scheduler {
 
   std::shared_ptr<Queue> queue_ = std::make_shared<Queue>();
   std::uint16_t cluster_ = 0;
+  std::int64_t start_day_ = 0;
 };
 
 }  // namespace lockstep::sim

@@ -238,6 +238,8 @@ Plan PlanOfCluster(const Plan& plan, std::uint16_t cluster, const Settings& sett
   own.settings.keys = plan.settings.keys * cluster;
   own.settings.clients = plan.settings.clients;
   own.settings.fault_phase_us = plan.settings.fault_phase_us;
+  // Two clusters that skipped revisions in the same millisecond of equal clocks would use the same ones.
+  own.settings.start_day = plan.settings.start_day == 0 ? 0 : plan.settings.start_day + cluster - 1;
   for (Fault fault : plan.faults) {
     fault.group &= (std::uint64_t{1} << own.clocks.size()) - 1;
     if (fault.cluster == cluster && fault.at >= since &&

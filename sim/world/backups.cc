@@ -19,9 +19,9 @@ constexpr int kBackupsRestoredMax = 2;  // per run: a restore costs as much as m
 
 // "backups/lockstep-TIME-rREVISION-ORIGIN.snapshot"
 struct BackupName {
-  explicit BackupName(const std::string& path) {
+  BackupName(const std::string& path, const Scheduler& scheduler) {
     const std::vector<std::string> fields = absl::StrSplit(path, '-');
-    time = {(server::ParseTimestamp(fields.at(1)).value() - Process::kUnixTimeAtStart).ns};
+    time = {(server::ParseTimestamp(fields.at(1)).value() - scheduler.unix_time_at_start()).ns};
     CORE_ASSERT(absl::SimpleAtoi(fields.at(2).substr(1), &revision.value));
   }
 
@@ -67,7 +67,7 @@ void Backups::Poll(Cluster& cluster, ProcedureRunner& procedures) {
 
 void Backups::Check(const Cluster& cluster, const SimNode& node, const std::string& path,
                     ProcedureRunner& procedures) {
-  const BackupName name(path);
+  const BackupName name(path, node.machine().world.scheduler);
   const auto later = committed_.lower_bound(name.time - clock_leads_[node.number()]);
   if (later != committed_.begin() && name.revision < std::prev(later)->second &&
       !cluster.judge().HasSeenAlteredData()) {

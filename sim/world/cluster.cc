@@ -146,7 +146,7 @@ Cluster::Cluster(World& world, std::uint16_t number, const Plan& plan)
       number_(number),
       plan_(plan),
       trace_(world.trace()),
-      scheduler_(world.scheduler(), number),
+      scheduler_(world.scheduler(), number, plan.settings.start_day),
       recorder_(trace_, scheduler_, ClusterOf(plan.settings),
                 static_cast<std::size_t>(plan.settings.nodes), number),
       judge_(static_cast<std::size_t>(plan.settings.nodes), probes_),
