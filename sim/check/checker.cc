@@ -136,6 +136,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddCommandCheckers();
   AddRefusalCheckers();
   AddRetentionCheckers();
+  AddRevisionSkipCheckers();
   AddWatchCheckers();
   AddWatchCostCheckers();
   AddSessionCheckers();

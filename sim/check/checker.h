@@ -88,6 +88,7 @@ class Checkers {
   void AddRefusalCheckers();
   void AddClusterModeCheckers();
   void AddRetentionCheckers();
+  void AddRevisionSkipCheckers();
   void AddWatchCheckers();
   void AddWatchCostCheckers();
   void AddSessionCheckers();

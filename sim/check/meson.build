@@ -11,6 +11,7 @@ sim_src += files(
   'kv/reads.cc',
   'kv/refusals.cc',
   'kv/retention.cc',
+  'kv/revision_skips.cc',
   'kv/sessions.cc',
   'kv/watch_cost.cc',
   'kv/watch_responses.cc',

@@ -27,6 +27,7 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
+#include "sim/check/model/revision_skip.h"
 #include "sim/drills/drills.h"
 #include "sim/drills/offline_drill.h"
 #include "sim/trace/describe.h"
@@ -296,19 +297,14 @@ class RecoveryDrill : public OfflineDrill {
             .revision = started.data()->revision()};
   }
 
-  // The rule of "Skipped revisions" in docs/data-model.md.
   void CheckRevision(Revision revision) const {
-    constexpr std::uint64_t kSkipped = 100'000'000'000;
-    constexpr std::uint64_t kPerSecond = 40'000;
-    constexpr std::uint64_t kDrillSecondsMax = 3600;
-    const std::uint64_t last = old_.image.summary.revision.value;
-    const std::uint64_t by_clock = clock_seconds_ ? kSkipped + kPerSecond * *clock_seconds_ : 0;
-    const std::uint64_t lowest = by_clock > last ? by_clock : last + kSkipped;
-    const std::uint64_t highest =
-        lowest + (by_clock > last ? kPerSecond * kDrillSecondsMax : kSkipped);
-    if (revision.value < lowest || revision.value > highest) {
-      Fail("the new cluster begins at revision ", revision, ", but the clock and the old revision ",
-           last, " give one from ", lowest, " to ", highest);
+    const Duration began =
+        clock_seconds_ ? kUnixTimeOf2025 + Seconds(static_cast<std::int64_t>(*clock_seconds_))
+                       : Duration();
+    if (const std::string why =
+            WhySkipIsWrong(old_.image.summary.revision, revision, began, began + Seconds(3600));
+        !why.empty()) {
+      Fail("the new cluster ", why);
     }
   }
 

@@ -252,6 +252,8 @@ void Machine::ClockChanged() {
 
 void Machine::StepWallClock(Duration by) {
   wall_clock_error_ = wall_clock_error_ + by;
+  wall_clock_error_max_ =
+      std::max({wall_clock_error_max_, wall_clock_error_, Duration() - wall_clock_error_});
   if (has_process()) {
     process_->wall_clock_error = wall_clock_error_;
   }

@@ -170,6 +170,8 @@ class Machine {
   std::uint32_t restart_count() const { return restart_count_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
+  // No step has put the wall clock further from the true time than this.
+  Duration wall_clock_error_max() const { return wall_clock_error_max_; }
   // The heap of the process. Null if there is none, or the plan does not limit the memory.
   Heap* heap() const { return heap_.get(); }
   server::Launcher& launcher() { return *launcher_; }
@@ -200,6 +202,7 @@ class Machine {
   std::uint32_t restart_count_ = 0;
   int pauses_ = 0;
   Duration wall_clock_error_;
+  Duration wall_clock_error_max_;
   std::unique_ptr<Heap> heap_;
   std::unique_ptr<Process> process_;
   std::unique_ptr<server::Launcher> launcher_;

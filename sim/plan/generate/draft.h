@@ -60,6 +60,7 @@ enum Stream : std::uint64_t {
   kSaturated = 2000,
   kSpilledLog,
   kProcedures,
+  kDate = 2100,
 };
 
 struct Draft : Plan {

@@ -450,6 +450,9 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
   if (Random spill = parent.Child(kSpilledLog); !plan.is_benchmark) {
     plan.settings.spills_log = Pick(spill, {0, 1, 1, 2});
   }
+  if (Random date = parent.Child(kDate); !plan.is_benchmark && date.Chance(3, 4)) {
+    plan.settings.start_day = date.Between(20 * 365, 70 * 365);  // nodes believe 2025 to 2065
+  }
   if (Random procedure = parent.Child(kProcedures);
       plan.is_dense && budget == Budget::kWithin && procedure.Chance(1, 9)) {
     DrawProcedure(procedure, plan);
