@@ -414,11 +414,68 @@ class PromotionChecker : public Checker {
   raft::Membership before_;
 };
 
+// Returns the members that `id` is to replace: its predecessor, that one's predecessor, and so on.
+std::vector<NodeId> PredecessorsOf(const Membership& membership, NodeId id) {
+  std::vector<NodeId> chain;
+  while (membership.Find(id = membership.members.at(id).replaces) != nullptr) {
+    chain.push_back(id);
+  }
+  return chain;
+}
+
+// No change makes a replacement forget a predecessor, which would then stay as a failed member for ever. Only an
+// operator who sets a member's standing cancels what that member was to replace.
+class ReplacementChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (const auto* change = std::get_if<MembershipChange>(&request.body)) {
+      for (const auto& [id, standing] : change->standings) {
+        if (standing != Standing::kNone) {
+          canceled_.insert(id);
+        }
+      }
+    }
+  }
+
+  void StepDone(const SimNode&) override {
+    for (const auto& all = judge_.configurations(); checked_ < all.size(); ++checked_) {
+      for (const auto& [id, member] : all[checked_].membership.members) {
+        if ((member.voter || member.promote) && all[checked_ - 1].membership.Find(id) != nullptr) {
+          Check(id, all[checked_ - 1].membership, all[checked_]);
+        }
+      }
+    }
+  }
+
+ private:
+  void Check(NodeId id, const Membership& before, const raft::MembershipAt& after) const {
+    const std::vector<NodeId> remembered = PredecessorsOf(after.membership, id);
+    NodeId successor = id;
+    for (const NodeId each : PredecessorsOf(before, id)) {
+      if (canceled_.contains(std::exchange(successor, each))) {
+        return;
+      }
+      if (StandingOf(after.membership.Find(each)) != Standing::kNone &&
+          std::ranges::count(remembered, each) == 0) {
+        Fail("membership-change", {when::Executed(after.index)}, id, "was to replace node ", each,
+             ", but the configuration at index ", after.index, " (", ToText(after.membership),
+             ") neither removes that node nor keeps it to be replaced");
+      }
+    }
+  }
+
+  std::set<NodeId> canceled_;
+  std::size_t checked_ = 1;  // the number of committed configurations
+};
+
 }  // namespace
 
 void Checkers::AddMemberChangeCheckers() {
   AddToEach<MemberChangeChecker>();
   AddToEach<PromotionChecker>();
+  AddToAll<ReplacementChecker>();
 }
 
 }  // namespace lockstep::sim

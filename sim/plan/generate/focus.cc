@@ -255,7 +255,7 @@ class Focus {
     Load({Action::kPut}, 20);
   }
 
-  // The successor loses its volume before it is a voter.
+  // The successor loses its volume before it is a voter. Or the operator replaces it too, and then removes it.
   void VolumeLostTwice() {
     settings_.nodes = 3;
     settings_.repair = 1;
@@ -265,6 +265,12 @@ class Focus {
     settings_.fault_phase_us += 4'000'000;
     plan_.Add(kSlowDisk, 6 * timeout_, node, again_us - 6 * timeout_).amount = 4'000'000;
     plan_.Add(kLoseVolume, again_us, node, timeout_);
+    if (random_.Child(2).Chance(1, 3)) {
+      settings_.nodes += settings_.spares = 1;
+      plan_.Add(kSlowDisk, 6 * timeout_, 4, again_us - 6 * timeout_).amount = 4'000'000;
+      plan_.Add(kReplace, 7 * timeout_ + 2'000'000, node);
+      plan_.Add(kLeave, 7 * timeout_ + 3'000'000, node);
+    }
     Load({Action::kPut}, 40);
   }
 
