@@ -32,8 +32,14 @@ bool RejoinsAutomatically(const Settings& settings) {
   return settings.auto_join && settings.repair;
 }
 
-std::optional<MemberFile> MemberFileOf(FileSystem& files, const std::filesystem::path& directory) {
-  return ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
+// Returns nullopt if the file is missing or corrupt. A read error says nothing about the directory, so it is returned.
+absl::StatusOr<std::optional<MemberFile>> MemberFileOf(FileSystem& files,
+                                                       const std::filesystem::path& directory) {
+  const absl::StatusOr<std::string> text = ReadFile(files, directory / kMemberFileName);
+  if (!text.ok() && !absl::IsNotFound(text.status())) {
+    return text.status();
+  }
+  return ParseMemberFile(text.value_or(""));
 }
 
 StartFailure ReportExpulsion(Launcher& launcher, const Settings& settings, const std::string& why) {
@@ -237,7 +243,11 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
                                          const Address& configured) {
   FileSystem& files = launcher.host().files;
   const std::filesystem::path directory = settings.data_dir;
-  const std::optional<MemberFile> known = MemberFileOf(files, directory);
+  const auto read = MemberFileOf(files, directory);
+  if (!read.ok()) {
+    return DataFailure(read.status());
+  }
+  const std::optional<MemberFile>& known = *read;
   const raft::Member* const self = known && known->cluster == settings.cluster_id()
                                        ? known->membership.Find(known->node)
                                        : nullptr;
@@ -379,7 +389,8 @@ absl::Status RecordExpulsion(FileSystem& files, const Settings& settings) {
   if (RejoinsAutomatically(settings)) {
     return MarkDiverged(files, settings.data_dir, "the data of a former member");
   }
-  const std::optional<MemberFile> known = MemberFileOf(files, settings.data_dir);
+  // An unreadable file counts as an unfinished bootstrap, which keeps the node down.
+  const auto known = MemberFileOf(files, settings.data_dir).value_or(std::nullopt);
   const bool has_bootstrapped = known && known->membership.origin != Origin();
   return has_bootstrapped ? absl::OkStatus()
                           : MarkDiverged(files, settings.data_dir, kRejectedBootstrap);
