@@ -13,6 +13,7 @@
 
 #include "absl/status/status.h"
 #include "core/replica.h"
+#include "server/node/datadir/member_file.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/machine/driver.h"
 #include "sim/machine/machine.h"
@@ -119,6 +120,12 @@ class SimNode final : private Machine::Owner {
   // Stops the process, so that the next one listens at another peer port. REQUIRES: running().
   void MovePeerPort();
   bool has_moved() const { return addresses().peer.port != AddressesOf(number()).peer.port; }
+  // Whether it has moved, and a process with `server` may not start there by itself.
+  bool IsMoveUnconfirmed(const server::Settings& server) const {
+    return has_moved() && !server.auto_move && server.moved_from != AddressesOf(number()).peer;
+  }
+  // Returns nullopt if the file `members` is missing or corrupt.
+  std::optional<server::MemberFile> StoredMemberFile() const;
 
   // Whether the node has lost its files or found them corrupt, and requests a new ID.
   bool is_repairing() const { return is_repairing_; }
@@ -204,6 +211,7 @@ class SimNode final : private Machine::Owner {
   }
   void Launch(bool cut);
   server::StartFailure Failed(const server::StartFailure& failure);
+  bool NeedsOperator(const server::Settings& server, const server::StartFailure& failure) const;
   absl::Status StatusOf(const server::StartFailure& failure) const;
   void StopNotJoined(const server::StartFailure& failure);
   // Makes the process exit after the current event.

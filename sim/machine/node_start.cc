@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "server/node/datadir/join_record.h"
@@ -50,7 +51,7 @@ void SimNode::Launch(bool cut) {
   if (failure == nullptr || exits_voluntarily_ || !machine_.process().alive()) {
     return;
   }
-  if (is_deployed_) {
+  if (is_deployed_ || (!disk().crashed() && !disk_is_gone_ && NeedsOperator(server, *failure))) {
     return Exit(failure->text, failure->code);
   }
   const bool is_expelled = failure->code == server::ExitCode::kExpelled;
@@ -69,6 +70,13 @@ void SimNode::Launch(bool cut) {
     StopBecause(status);
   }
   CountFailedStart(status, cut);
+}
+
+// Whether the node waits for its SRV records, or for the confirmation of its move. Catching up requires that this ends.
+bool SimNode::NeedsOperator(const server::Settings& server,
+                            const server::StartFailure& failure) const {
+  return (settings_.etcd_srv != 0 && failure.text.starts_with("--discovery-srv: ")) ||
+         (IsMoveUnconfirmed(server) && absl::StrContains(failure.text, "auto-move is off"));
 }
 
 absl::Status SimNode::StatusOf(const server::StartFailure& failure) const {
@@ -263,6 +271,12 @@ void SimNode::MovePeerPort() {
   ++machine_.addresses.peer.port;
   SetPeerAddress(machine_.addresses.peer, &machine_.flags);
   Exit("its peer port moves to " + machine_.addresses.peer.ToString());
+}
+
+std::optional<server::MemberFile> SimNode::StoredMemberFile() const {
+  return disk().Exists(server::kMemberFileName) && !disk().MayBeCorrupt(server::kMemberFileName)
+             ? server::ParseMemberFile(disk().Content(server::kMemberFileName))
+             : std::nullopt;
 }
 
 // A start counts towards giving up only if no transient disk fault explains its failure.

@@ -19,6 +19,7 @@ server::Settings CommonSettings(const Settings& settings, NodeId id) {
   server::Settings server = ServerLimitsOf(settings, id);
   server.data_dir = "/";
   server.repair = settings.repair != 0;
+  server.auto_move = settings.auto_move != 0;
   if (settings.backup_interval_us != 0) {
     server.backup_dir = "/backups";
     server.backup_interval = Microseconds(settings.backup_interval_us);
@@ -42,6 +43,10 @@ server::Settings EtcdSettings(const Settings& settings, NodeId id,
   server::EtcdModeSettings& etcd = server.etcd.emplace();
   etcd.name = EtcdNameOf(own.peer);
   etcd.client_urls = {"http://" + own.client.ToString()};
+  if (settings.etcd_srv != 0) {
+    etcd.srv_domain = kDomain;
+    return server;
+  }
   for (const server::Address& peer : peers) {
     etcd.initial_cluster.push_back({EtcdNameOf(peer), peer});
   }
@@ -132,6 +137,7 @@ server::Settings AddedMemberSettings(const Settings& settings, NodeId id,
   all.push_back(AddressesOf(id).peer);
   server::Settings server = EtcdSettings(settings, id, all);
   server.etcd->joins = true;
+  server.etcd->srv_name = settings.etcd_srv != 0 ? std::to_string(id.value) : "";
   return server;
 }
 
@@ -150,7 +156,9 @@ ClusterId ClusterOf(const Settings& settings) {
   if (settings.bootstrap != kBootstrapAsEtcd) {
     return kCluster;
   }
-  const auto identity = server::IdentityInNewCluster(InitialMemberSettings(settings, NodeId{1}));
+  Settings with_list = settings;
+  with_list.etcd_srv = 0;
+  const auto identity = server::IdentityInNewCluster(InitialMemberSettings(with_list, NodeId{1}));
   return std::get<server::InitialIdentity>(identity).cluster;
 }
 

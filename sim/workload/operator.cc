@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "net/srv.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/machine/server_settings.h"
@@ -205,10 +206,34 @@ void Operator::Move(SimNode& machine) {
   }
   world_.probes.Count(Probe::kPeerPortChanged);
   machine.MovePeerPort();
+  if (!machine.flags().auto_move) {
+    ConfirmMove(machine);
+  }
   // Without etcd's flags, its address keeper corrects the member list.
   if (machine.flags().etcd.has_value()) {
     PublishAddress(machine);
   }
+}
+
+// Either `member update` or --moved-from must suffice. The operator may be late, and may give a wrong address first.
+void Operator::ConfirmMove(SimNode& machine) {
+  std::optional<server::Address>& moved_from = machine.machine().flags.moved_from;
+  if (random_.Chance(1, 2)) {
+    moved_from = AddressesOf(machine.number()).client;
+  }
+  for (std::int64_t pauses = random_.Between(1, 12); pauses > 0; --pauses) {
+    Pause();
+  }
+  const std::optional<server::MemberFile> known = machine.StoredMemberFile();
+  // The node can ask only the members that it knows.
+  if (known.has_value() && known->membership == judge_.committed_membership() &&
+      known->membership.origin != Origin() && random_.Chance(2, 3)) {
+    client_.SetPeerUrl(machine.id(), machine.addresses().peer.ToString());
+    while (ListedAt(machine) == machine.id() && machine.is_in_service() && !machine.running()) {
+      Pause();
+    }
+  }
+  moved_from = AddressesOf(machine.number()).peer;
 }
 
 void Operator::PublishAddress(const SimNode& machine) {
@@ -249,6 +274,9 @@ bool Operator::CanFindCluster(const SimNode& machine) const {
 
 // During the faults, a lookup may fail or return an incomplete or wrong list.
 absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& service) {
+  if (service.starts_with("_etcd-server")) {
+    return LookUpAsEtcd(service);
+  }
   const bool for_peers = service == net::kPeerService;
   std::vector<std::string> addresses;
   for (const std::unique_ptr<SimNode>& each : nodes_) {
@@ -257,6 +285,13 @@ absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& ser
     } else if (each->number().value <= InitialMemberCount(settings_)) {
       addresses.push_back(each->addresses().peer.ToString());
     }
+  }
+  // The machine with the lowest address proposes. No list with a name reaches all machines, so none is decided.
+  if (for_peers && !healed_ && settings_.dns_aliases != 0 && aliases_ + 1 < addresses.size() &&
+      std::ranges::none_of(nodes_, &SimNode::has_started) && dns_random_.Chance(1, 2)) {
+    ++aliases_;
+    addresses.front().insert(0, kHostNamePrefix);
+    return addresses;
   }
   if (healed_ || !dns_random_.Chance(1, 8)) {
     return addresses;
@@ -270,6 +305,32 @@ absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& ser
   } else {
     wrong = addresses.back();
     addresses.pop_back();
+  }
+  return addresses;
+}
+
+// etcd's members do not compare their lists, so only mistakes occur that a node can detect. Each machine that is added
+// has a service name of its own, whose records are the machines up to itself.
+absl::StatusOr<std::vector<std::string>> Operator::LookUpAsEtcd(const std::string& service) {
+  const bool is_wrong = !healed_ && dns_random_.Chance(1, 6);
+  if (service.starts_with("_etcd-server-ssl")) {
+    return is_wrong ? std::vector<std::string>{"10.0.1.1:7101"} : std::vector<std::string>();
+  }
+  if (is_wrong && dns_random_.Chance(1, 2)) {
+    return absl::UnavailableError("the name server fails");
+  }
+  const bool is_initial = service == "_etcd-server._tcp";
+  std::vector<std::string> addresses;
+  for (NodeId each{1}; !is_initial || each.value <= InitialMemberCount(settings_);
+       each = each.Next()) {
+    addresses.push_back((is_initial ? AddressesOf(each) : node(each).addresses()).peer.ToString());
+    if (service == absl::StrCat("_etcd-server-", each.value, "._tcp")) {
+      addresses.resize(addresses.size() - (is_wrong ? 1 : 0));  // its own record comes late
+      break;
+    }
+  }
+  if (dns_random_.Chance(1, 2)) {
+    std::ranges::reverse(addresses);
   }
   return addresses;
 }

@@ -69,6 +69,7 @@ class Operator final : public NodeListener {
   void Assist(SimNode& machine);
   bool MayMove(const SimNode& machine) const;
   void Move(SimNode& machine);
+  void ConfirmMove(SimNode& machine);
   void PublishAddress(const SimNode& machine);
 
   SimNode& node(NodeId number) const { return *nodes_[number.value - 1]; }
@@ -80,6 +81,7 @@ class Operator final : public NodeListener {
   NodeId IdOf(const SimNode& machine) const;
   bool CanFindCluster(const SimNode& machine) const;
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
+  absl::StatusOr<std::vector<std::string>> LookUpAsEtcd(const std::string& service);
 
   const Settings& settings_;
   const Nodes& nodes_;
@@ -97,6 +99,7 @@ class Operator final : public NodeListener {
   Instant deadline_;           // for the current request
   NodeId next_spare_;          // beyond the last machine if none is left
   bool healed_ = false;
+  std::size_t aliases_ = 0;  // SRV responses that have given a name in place of an IP address
 };
 
 }  // namespace lockstep::sim

@@ -61,6 +61,15 @@ void Identities::Identified(const SimNode& node, const server::Settings& server)
   if (node.is_repairing()) {
     CheckFilesKept(node);
   }
+  if (node.IsMoveUnconfirmed(server) && !machines_[node.number()].is_move_listed) {
+    const std::optional<server::MemberFile> known = node.StoredMemberFile();
+    if (known.has_value() && known->membership.Find(known->node) != nullptr &&
+        known->last_run.peer_address != node.addresses().peer.ToString()) {
+      FailMachine(
+          "cluster-identity", node,
+          "started at a new address, but auto-move is off and nobody has confirmed the move");
+    }
+  }
 }
 
 void Identities::FoundCorruption(const SimNode& node) {
@@ -154,6 +163,7 @@ void Identities::CheckMembersAt(const SimNode& node, const raft::Membership& mem
       machine.incarnations.insert(member.incarnation);
     }
   }
+  machine.is_move_listed |= node.has_moved() && members > 0;
   machine.incarnations.erase(Incarnation());
   // MemberAdd lists a machine before it has a directory.
   const std::uint64_t directories = node.directory_count();

@@ -2,6 +2,7 @@
 //   - the initial members agree on one cluster and one initial configuration;
 //   - a data directory keeps its ID and its incarnation, and is at most one member at a time;
 //   - a repair keeps the corrupt files, and gives the node a new ID and a new incarnation;
+//   - without auto-move, a member starts at a new address only if the operator has confirmed that;
 //   - a machine is refused only for a reason, and one with intact data is not given up.
 
 #ifndef LOCKSTEP_SIM_CHECK_MEMBERSHIP_IDENTITIES_H_
@@ -41,6 +42,7 @@ class Identities final : public NodeListener {
     std::optional<raft::Membership> initial;  // set for an initial member
     std::vector<std::string> corrupt_files;   // when corruption was last found
     bool was_wiped = false;
+    bool is_move_listed = false;         // some configuration has had its new address
     std::set<Incarnation> incarnations;  // of the members that were ever listed at its address
     bool may_have_lost_record = false;   // a disk fault may have made it join twice
   };

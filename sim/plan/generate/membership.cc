@@ -18,7 +18,9 @@ enum MembershipStream : std::uint64_t {
   kMoves,
   kLostVolumes,
   kBackups,
-  kJoinAccidents
+  kJoinAccidents,
+  kDiscovery,
+  kConfirmedMoves
 };
 
 // The approximate number of disk changes until a machine has joined.
@@ -50,6 +52,40 @@ void DisturbBootstrap(Random random, Draft& plan) {
       plan.Add(kIsolate, at_us, node, lasts_us);
     } else {
       plan.Add(kind == 4 ? kPause : kCrash, at_us, node, lasts_us);
+    }
+  }
+}
+
+// A bootstrap takes few steps, so its probes trigger the faults. A wiped machine may propose or accept a second time.
+void DisturbDiscovery(Random random, Draft& plan) {
+  using enum FaultKind;
+  Settings& settings = plan.settings;
+  if (settings.bootstrap == kBootstrapAsEtcd || settings.spares != 0) {
+    settings.etcd_srv = random.Between(0, 1);
+  }
+  if (settings.bootstrap != kBootstrapByList && settings.bootstrap != kBootstrapByDns) {
+    return;
+  }
+  settings.dns_aliases = settings.bootstrap == kBootstrapByDns && random.Chance(2, 3) ? 1 : 0;
+  for (std::int64_t count = Pick(random, {0, 2, 4}); count > 0; --count) {
+    const bool wipes = !plan.victims.empty() && random.Chance(1, 3);
+    const FaultKind kind = wipes ? kWipe : random.Chance(1, 2) ? kPause : kCrash;
+    const std::uint64_t node = wipes ? plan.victims[random.Below(plan.victims.size())]
+                                     : 1 + random.Below(InitialMemberCount(settings));
+    Fault& fault = plan.Add(kind, 0, node, random.Between(1, 1'000'000));
+    fault.trigger = random.Chance(1, 2) ? Probe::kBootstrapAccepted : Probe::kBootstrapAbandoned;
+  }
+}
+
+// Few moves can be performed when they are due, so there are more. A read error must not stand in for a confirmation.
+void RequireConfirmedMoves(Random random, Draft& plan) {
+  Settings& settings = plan.settings;
+  settings.auto_move = Pick(random, {0, 0, 1});
+  for (std::uint64_t node = 1; settings.auto_move == 0 && node <= plan.nodes(); ++node) {
+    const std::int64_t at_us = random.Between(0, settings.fault_phase_us - 2);
+    plan.Add(FaultKind::kMove, at_us, node);
+    if (random.Chance(1, 3)) {
+      plan.Add(FaultKind::kReadError, at_us + 1, node, 1).amount = random.Between(1, 3);
     }
   }
 }
@@ -156,6 +192,7 @@ void DrawMembership(Random random, Draft& plan) {
     settings.bootstrap = Pick(draws, {kBootstrapByList, kBootstrapByDns, kBootstrapAsEtcd});
     DisturbBootstrap(random.Child(kBootstrap), plan);
   }
+  DisturbDiscovery(random.Child(kDiscovery), plan);
   // A member with etcd's flags has no client URLs until its address keeper has published them.
   if (settings.bootstrap == kBootstrapAsEtcd) {
     settings.node_tasks = 1;
@@ -173,6 +210,7 @@ void DrawMembership(Random random, Draft& plan) {
       const std::uint64_t node = moves.Below(plan.nodes() + 1);
       plan.Add(FaultKind::kMove, moves.Between(0, settings.fault_phase_us - 1), node);
     } while (moves.Chance(1, 2));
+    RequireConfirmedMoves(random.Child(kConfirmedMoves), plan);
   }
 }
 
