@@ -1,5 +1,6 @@
 // Checks which configuration a node uses, and which cluster it belongs to.
 
+#include <algorithm>
 #include <optional>
 #include <set>
 #include <span>
@@ -134,6 +135,100 @@ class IdentityChecker : public Checker {
   std::set<NodeId> twins_;  // senders of messages from a twin cluster
 };
 
+// In every state, a follower refuses a message that only another history can have sent. Real forks need reverted volumes,
+// and meet few states. So a copy of the follower gets such a message after some of its leader's.
+class ForkChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    if (!random_.Chance(1, 32) || raft.leader() != message.from ||
+        message.term != raft.current_term() || raft.commit_index() == Index() ||
+        message.origin != raft.membership().membership.origin || !MustAccept(node, message)) {
+      return;
+    }
+    raft::Message forked = message;
+    forked.body = raft::AppendEntries();
+    const bool is_in_log = random_.Chance(3, 4);
+    const char* const proof = is_in_log ? ForkLog(raft, forked) : ForkSender(raft, forked);
+    if (proof == nullptr) {
+      return;
+    }
+    raft::Node copy = raft;
+    copy.Receive(forked, raft.now());
+    const auto is_refusal = [](const raft::Message& each) {
+      return std::holds_alternative<raft::Refused>(each.body);
+    };
+    if (std::ranges::none_of(copy.TakeEffects().messages, is_refusal) ||
+        copy.current_term() != raft.current_term() || copy.log().last() != raft.log().last() ||
+        (is_in_log && !copy.ConflictsWithLeader())) {
+      Fail("cluster-identity", node, "would not recognize another history by ", proof,
+           ". Its log is (", raft.log().base().index, ", ", raft.log().last_index(),
+           "], and committed up to ", raft.commit_index());
+    }
+  }
+
+ private:
+  // Both change `message`, and return what gives it away, or null if the state allows no such proof.
+  const char* ForkLog(const raft::Node& raft, raft::Message& message) {
+    const raft::Log& log = raft.log();
+    const Index committed{1 + random_.Below(raft.commit_index().value)};
+    const Index held{log.first_index().value +
+                     random_.Below(1 + log.last_index().value - log.base().index.value)};
+    const auto append = [&log](Index index, Term term, ClusterTime time) {
+      raft::AppendEntries body;
+      body.previous = {index.Previous(), log.TermAt(index.Previous()).value_or(Term())};
+      body.entries.push_back({index, term, time, raft::EntryKind::kNoOp, {}});
+      return body;
+    };
+    const ClusterTime last_time =
+        log.last() == log.base() ? log.base_time() : log.At(log.last_index()).time;
+    const Term later = message.term = message.term.Next();
+    switch (random_.Below(6)) {
+      case 0:
+        std::get<raft::AppendEntries>(message.body).previous = {committed, later};
+        return "a heartbeat with another term at a committed index";
+      case 1:
+        message.body = append(committed, later, last_time);
+        return "an entry with another term at a committed index";
+      case 2:
+        message.body.emplace<raft::InstallSnapshot>().part.last_included = {committed, later};
+        return "a snapshot with another term at a committed index";
+      case 3:
+        message.body = raft::ReadIndexReply{.number = 1, .read_index = committed};
+        return "a read index that was committed before its term";
+      default:
+        if (held <= log.last_index() && random_.Chance(1, 2)) {
+          message.body = append(held, log.At(held).term, log.At(held).time.Next());
+          return "an entry with the same index and term, but another time";
+        }
+        message.body = append(log.last_index().Next(), later, {last_time.value - 1});
+        return last_time == ClusterTime() ? nullptr
+                                          : "an entry that is older than the one before it";
+    }
+  }
+
+  const char* ForkSender(const raft::Node& raft, raft::Message& message) {
+    const raft::Membership& members = raft.committed_membership().membership;
+    message.from = {1 + random_.Below(members.next_id.value)};
+    if (message.from == message.to || members.Find(message.from) == nullptr ||
+        members != raft.membership().membership) {
+      return nullptr;
+    }
+    message.incarnation = members.Find(message.from)->incarnation;
+    if (message.from != raft.leader()) {
+      return "an append from another leader of the same term";
+    }
+    message.term = message.term.Next();
+    return std::exchange(message.origin, {}) == Origin()
+               ? nullptr
+               : "an append of a later term without the origin";
+  }
+
+  Random random_{context_.plan.seed};
+};
+
 std::optional<server::BootstrapState> StoredBootstrap(const SimNode& node) {
   return node.disk().Exists(server::kBootstrapFileName)
              ? server::ParseBootstrapState(node.disk().Content(server::kBootstrapFileName))
@@ -207,6 +302,7 @@ class VersionChecker : public Checker {
 void Checkers::AddConfigurationCheckers() {
   AddToEach<ConfigurationChecker>();
   AddToEach<IdentityChecker>();
+  AddToEach<ForkChecker>();
   AddToEach<VersionChecker>();
   AddToAll<BootstrapDecisionChecker>();
 }
