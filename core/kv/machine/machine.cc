@@ -36,6 +36,8 @@ std::size_t SweptBy(const raft::Entry& entry) {
 
 // An entry may pause after it has swept this many versions.
 constexpr std::size_t kSweepStep = 128;
+// It may also pause after it has visited this much of a sparse segment.
+constexpr std::size_t kSegmentStepBytes = kSweepStep * Version::kPutBytes;
 
 }  // namespace
 
@@ -207,8 +209,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
   Expected& expected = ExpectedAt(entry.index);
   expected.entry = nullptr;
   const std::size_t swept = SweptBy(entry);
-  const bool sweeps_long = swept > kSweepStep && store_.history().is_sweeping();
-  if (audit != nullptr || sweeps_long || MayPause(command, entry.time)) {
+  if (audit != nullptr || store_.history().may_sweep() || MayPause(command, entry.time)) {
     keys_before_ = key_count();
     before_ = summary();
   }
@@ -236,12 +237,17 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
       co_await AuditKeys(store_, before_expiry, applied_index_, "", /*expires=*/true, work, audit);
     }
   }
-  std::size_t unswept = swept;
-  for (; unswept > kSweepStep && store_.history().is_sweeping(); unswept -= kSweepStep) {
-    work.Spend(store_.Sweep(kSweepStep));
-    co_await work.Pause();
+  for (std::size_t unswept = swept; unswept > 0;) {
+    const std::size_t step =
+        store_.history().is_sweeping() ? std::min(unswept, kSweepStep) : unswept;
+    unswept -= step;
+    work.Spend(store_.Sweep(step, kSegmentStepBytes));
+    while (store_.history().is_defragmenting()) {
+      co_await work.Pause();
+      work.Spend(store_.Sweep(0, kSegmentStepBytes));
+    }
+    if (unswept > 0) co_await work.Pause();
   }
-  work.Spend(store_.Sweep(unswept));
 
   std::optional<CommandResult> result;
   const Credentials& credentials = expected.credentials;

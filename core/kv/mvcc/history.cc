@@ -301,7 +301,7 @@ void History::Compact(Revision revision) {
 
 // Versions are visited in ID order, so a visited version has at most one predecessor left. Changes at the compacted
 // revision itself stay until the next compaction, because a watch may start there.
-std::size_t History::Sweep(std::size_t versions) {
+std::size_t History::Sweep(std::size_t versions, std::size_t segment_bytes_max) {
   const std::size_t versions_max = versions;
   if (sweep_ != 0) {
     if (sweep_at_ == nullptr) sweep_at_ = versions_.First(sweep_);
@@ -316,11 +316,10 @@ std::size_t History::Sweep(std::size_t versions) {
     sweep_ = is_due() ? sweep_at_->row_id() : 0;
     if (sweep_ == 0) sweep_at_ = nullptr;
   }
-  const std::size_t bytes = versions_.bytes();
-  moves_ += versions_.Defragment(MovableBefore()) ? 1U : 0U;
-  // A released segment was mostly empty.
-  const std::size_t freed = bytes - std::min(bytes, versions_.bytes());
-  return versions_max - versions + freed / Version::kPutBytes / 4;
+  const std::size_t visited = versions_.Defragment(MovableBefore(), segment_bytes_max);
+  moves_ += visited > 0 ? 1U : 0U;
+  // A sparse segment is mostly empty.
+  return versions_max - versions + visited / Version::kPutBytes / 4;
 }
 
 std::uint64_t History::MovableBefore() const {

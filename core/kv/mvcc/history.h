@@ -83,9 +83,12 @@ class History {
   // Marks the history before `revision` for removal by Sweep(). REQUIRES: keeps_history(); revision > compacted().
   void Compact(Revision revision);
   // Erases compacted versions, visiting at most `versions`, and releases memory. Call it after every few changes.
-  // Returns the approximate number of versions visited or moved.
-  std::size_t Sweep(std::size_t versions);
+  // Returns the units of work. If it visits `segment_bytes_max` before a segment is released, the next call continues.
+  std::size_t Sweep(std::size_t versions, std::size_t segment_bytes_max = kSegmentBytes);
   bool is_sweeping() const { return sweep_ != 0; }
+  bool is_defragmenting() const { return versions_.is_defragmenting(); }
+  // If false, Sweep() has nothing to do.
+  bool may_sweep() const { return is_sweeping() || versions_.has_sparse_segment(); }
 
   // ---- Reading. Returned pointers are valid until the next change or Sweep().
 

@@ -107,7 +107,9 @@ class Store {
   Task<> RenewAllLeases(ClusterTime now, Work& work);
 
   // To be called once an entry: forgets some of what is compacted, and gives memory back.
-  std::size_t Sweep(std::size_t versions) { return history_.Sweep(versions); }
+  std::size_t Sweep(std::size_t versions, std::size_t segment_bytes_max = kSegmentBytes) {
+    return history_.Sweep(versions, segment_bytes_max);
+  }
 
   // Nullopt if absent.
   std::optional<KeyValue> Find(std::string_view key) const;

@@ -139,6 +139,8 @@ Versions& Versions::operator=(Versions&& other) noexcept {
   moved_ = std::exchange(other.moved_, {});
   by_first_id_ = std::exchange(other.by_first_id_, {});
   sparse_ = std::exchange(other.sparse_, {});
+  draining_ = std::exchange(other.draining_, nullptr);
+  drained_offset_ = other.drained_offset_;
   last_number_ = other.last_number_;
   segment_bytes_ = other.segment_bytes_;
   bytes_ = std::exchange(other.bytes_, 0);
@@ -301,20 +303,26 @@ void Versions::Free(Segment* segment) {
   (segment->next == nullptr ? list.last : segment->next->previous) = segment->previous;
   if (segment->is_ordered) by_first_id_.erase(segment->first_id);
   if (segment->is_sparse) sparse_.erase(segment->sparse());
+  if (segment == draining_) draining_ = nullptr;
   bytes_ -= segment->size;
   Segment::Release(segment);
 }
 
-bool Versions::Defragment(std::uint64_t row_id) {
-  if (sparse_.empty() || sparse_.begin()->first.first >= row_id) return false;
-  Segment* const segment = sparse_.begin()->second;
-  for (std::size_t offset = sizeof(Segment); offset < segment->used;) {
-    Version* const version = segment->At(offset);
-    offset += version->slot_bytes();
+std::size_t Versions::Defragment(std::uint64_t row_id, std::size_t bytes_max) {
+  if (draining_ == nullptr) {
+    if (sparse_.empty() || sparse_.begin()->first.first >= row_id) return 0;
+    draining_ = sparse_.begin()->second;
+    drained_offset_ = sizeof(Segment);
+  }
+  std::size_t visited = 0;
+  while (draining_->live_bytes > 0 && visited < bytes_max) {
+    Version* const version = draining_->At(drained_offset_);
+    drained_offset_ += version->slot_bytes();
+    visited += version->slot_bytes();
     if (version->key != nullptr) Move(version);
   }
-  Free(segment);
-  return true;
+  if (draining_->live_bytes == 0) Free(draining_);
+  return visited;
 }
 
 void Versions::Move(Version* from) {
@@ -326,6 +334,8 @@ void Versions::Move(Version* from) {
   if (CachedValue* const cached = to->cached()) cached->owner = to;
   (to->newer == nullptr ? to->key->newest : to->newer->older) = to;
   if (to->older != nullptr) to->older->newer = to;
+  from->key = nullptr;
+  SegmentOf(from)->live_bytes -= static_cast<std::uint32_t>(from->slot_bytes());
 }
 
 }  // namespace lockstep::kv

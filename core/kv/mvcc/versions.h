@@ -171,9 +171,13 @@ class Versions {
   static const Version* FirstOfSegment(const Version* member);
   static const Version* AtOffset(const Version* member, Offset offset);
 
-  // Frees one sparse segment, or returns false if there is none. May move versions whose IDs are below `row_id`, which
-  // First() and Next() then no longer find.
-  bool Defragment(std::uint64_t row_id);
+  // Frees one sparse segment, and returns how many of its bytes it has visited: 0 if there is none. Stops after about
+  // `bytes_max`; the next call then continues with that segment. May move versions whose IDs are below `row_id`, which
+  // First() and Next() then no longer find. REQUIRES: bytes_max > 0.
+  std::size_t Defragment(std::uint64_t row_id, std::size_t bytes_max);
+  // Whether Defragment() has stopped within a segment.
+  bool is_defragmenting() const { return draining_ != nullptr; }
+  bool has_sparse_segment() const { return !sparse_.empty(); }
 
   // The allocated memory. Open segments count only with their live versions, so that a small store reports a small
   // size.
@@ -201,6 +205,8 @@ class Versions {
   List moved_;                                     // versions that Defragment() has moved
   std::map<std::uint64_t, Segment*> by_first_id_;  // of ordered_
   std::map<Sparse, Segment*> sparse_;
+  Segment* draining_ = nullptr;     // the segment in which Defragment() has stopped
+  std::size_t drained_offset_ = 0;  // where it continues
   std::uint64_t last_number_ = 0;
   std::size_t segment_bytes_ = kSegmentBytes;
   std::size_t bytes_ = 0;  // of segments

@@ -15,6 +15,7 @@
 #include "core/kv/mvcc/store.h"
 #include "sim/check/model/model_store.h"
 #include "tests/core/kv/generators.h"
+#include "tests/core/kv/log.h"
 #include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
@@ -332,6 +333,35 @@ TEST(HistoryTest, CompactionReleasesMemory) {
   for (int i = 0; i < kKeys * kRounds; ++i) store.Sweep(4);
   EXPECT_EQ(store.history().past_bytes(), 0u);
   EXPECT_LT(store.history().bytes(), before / kRounds * 3);
+}
+
+TEST(HistoryTest, AnEntryPausesWhileItReleasesASegment) {
+  constexpr std::uint64_t kSlice = 64;
+  LoggedMachine logged;
+  logged.SetRules(5);
+  const History& history = logged.machine.store().history();
+  for (int i = 0; i < 20'000; ++i) {
+    logged.Transact(PutTransaction(i % 10 == 0 ? std::to_string(i) : "overwritten", "value"));
+  }
+  (void)logged.machine.TakeDelta();
+  const std::size_t before = history.bytes();
+  logged.Apply(Compact{logged.machine.revision()});
+  // These entries sweep too few versions to pause for that.
+  while (history.is_sweeping()) {
+    const Summary summary = logged.machine.summary();
+    const raft::Entry entry = logged.log.NextNoOp();
+    Work work(history, Revision(), {.slice = kSlice});
+    auto task = logged.machine.Apply(entry, /*is_awaited=*/false, nullptr, work);
+    for (; !task.is_done(); work.Resume(kSlice)) {
+      ASSERT_LT(work.TakeEffort().units, 2 * kSlice);
+      ASSERT_EQ(logged.machine.summary(), summary);
+    }
+    ASSERT_LT(work.TakeEffort().units, 2 * kSlice);
+  }
+  EXPECT_LT(history.bytes(), before / 2);
+  for (int i = 0; i < 20'000; i += 10) {
+    ASSERT_EQ(history.Find(std::to_string(i))->value().view(), "value");
+  }
 }
 
 TEST(HistoryTest, ALargeDeleteTakesSeveralRevisionsBelowClusterVersion5) {
