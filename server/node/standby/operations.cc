@@ -71,6 +71,14 @@ absl::Status CheckSource(const Member& source, const Link& link, const LocalStat
     return Refuse(
         "the source accepts no writes: it is a standby, is fenced, or has a CORRUPT alarm");
   }
+  // After a promotion, this cluster may still have the fence of an unfinished switchover, which names no revision.
+  for (const Predecessor& predecessor : theirs.predecessors) {
+    if (predecessor.origin() == state.origin) {
+      LocalState informed = state;
+      informed.link.set_copied_revision(predecessor.copied_revision());
+      return CheckMayFollow(informed);
+    }
+  }
   return absl::OkStatus();
 }
 
