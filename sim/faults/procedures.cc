@@ -49,8 +49,10 @@ std::vector<FaultRow> ProcedureSteps() {
              {.kind = kReplaceCluster,
               .name = "replace-cluster",
               .help = "The standby's source, cluster 1, is stopped permanently, and the restored "
-                      "cluster `to`, from 3 on, gets its addresses.",
-              .to = true}),
+                      "cluster `to`, from 3 on, gets its addresses. With `keeps_id=1`, an etcd "
+                      "also keeps its cluster ID.",
+              .to = true,
+              .amount = flag("keeps_id")}),
       StandbyStep(kSeparate, "separate",
                   "The cluster's calls to the other one are lost; with `responses=1`, only their "
                   "responses.",
@@ -75,6 +77,15 @@ std::vector<FaultRow> ProcedureSteps() {
                   "`lockstepctl standby replay`, to the other ports of etcd."),
       StandbyStep(kStandbyStopReplay, "standby-stop-replay",
                   "`lockstepctl standby replay --stop`."),
+      StandbyStep(
+          kTamper, "tamper",
+          "Somebody changes the other cluster, even at closed ports. `what` is 0: a put; 1: "
+          "a new lease; 2: a new user; 3: the fence of another standby, until `for` has passed.",
+          {.name = "what", .max = kTamperFence, .is_optional = true}),
+      StandbyStep(kLoseSnapshots, "lose-snapshots",
+                  "The cluster's downloads of the other one's snapshot get no response."),
+      StandbyStep(kSaveSnapshot, "save-snapshot",
+                  "A put at the other cluster, and then `lockstepctl snapshot save` at this one."),
       VolumeStep(kDeploy, "deploy",
                  "The cluster starts with one or three members, with the Helm chart's flags or "
                  "etcd's. Its volumes are saved.",

@@ -118,6 +118,9 @@ enum class FaultKind : std::uint8_t {
   kCorruptVolumes,
   kRestoreVolume,
   kMixHistories,
+  kTamper,
+  kLoseSnapshots,
+  kSaveSnapshot,
 
   // Only for an external program (sim/plan/recording.h).
   kLoseResponse = 112,
@@ -140,6 +143,9 @@ enum class FaultKind : std::uint8_t {
   kRestoreBackup,
   kNewMember,
 };
+
+// Fault::amount of kTamper.
+enum Tampering : std::int64_t { kTamperKey, kTamperLease, kTamperUser, kTamperFence };
 
 enum class RequestKind : std::uint8_t { kAny, kRead, kWrite, kWatch, kLease };
 inline constexpr std::array kRequestKindNames = {"request", "read", "write", "watch", "lease"};

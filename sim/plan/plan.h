@@ -210,6 +210,7 @@ struct Settings {
   // How cluster 1 looks to cluster 2 (sim/world/procedures/remote_cluster.h).
   std::int64_t etcd_release = kNoEtcd;
   std::int64_t remote_watch_delay_us = 0;
+  std::int64_t standby_epilogue = 0;
 
   // Provides the plan's application actions and the nodes' state machine. May be null. Must outlive the plan.
   const Application* application = nullptr;

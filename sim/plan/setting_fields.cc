@@ -329,6 +329,10 @@ const std::vector<SettingField>& SettingFields() {
       {"remote_watch_delay_us",
        "The responses of a watch take this much longer from one cluster to the other.",
        &Settings::remote_watch_delay_us, 0, 1'000'000},
+      {"standby_epilogue",
+       "After the faults, the operator 0: only completes the switchover; 1: first tries a "
+       "promotion that must be refused; 2: finally also moves to a third cluster and back.",
+       &Settings::standby_epilogue, 0, 2},
   };
   return fields;
 }

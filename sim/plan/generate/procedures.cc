@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <cstdint>
 #include <iterator>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "sim/base/pick.h"
 #include "sim/plan/generate/draft.h"
@@ -211,6 +213,62 @@ void ChangeUsersDuringReplay(Random random, Draft& plan) {
   }
 }
 
+// Adds what happens to the two clusters around the operator's commands.
+void AddStandbyAccidents(Random random, Draft& plan) {
+  using enum FaultKind;
+  const bool has_etcd = plan.settings.etcd_release != kNoEtcd;
+  plan.settings.standby_epilogue = Pick(random, {0, 1, 1, 2});
+  const auto add = [&](FaultKind kind, std::uint16_t cluster, std::int64_t at_us,
+                       std::int64_t lasts_us) -> Fault& {
+    Fault& fault = plan.Add(kind, std::min(at_us, plan.settings.fault_phase_us), 1, lasts_us);
+    fault.cluster = cluster;
+    return fault;
+  };
+  for (Fault& fault : plan.faults) {
+    if (fault.kind == kReplaceCluster && random.Chance(7, 8)) {
+      fault.amount = 1;
+    }
+  }
+  for (const Fault& step : std::vector(plan.faults)) {
+    if (step.kind < kStandbyFollow || step.lasts < Seconds(3)) {
+      continue;  // no command, or an interrupted one
+    }
+    const std::int64_t at_us = step.at.ns / 1000;
+    const std::int64_t later_us =
+        at_us + random.Between(0, step.kind == kStandbySwitchover
+                                      ? Pick(random, {40'000, 3 * kSecond})
+                                      : 3 * kSecond);
+    const std::int64_t lasts_us = random.Between(1, 6 * kSecond);
+    if (random.Chance(1, HasFault(plan, kStandbyReplay) ? 2 : 4)) {
+      const bool races = step.kind == kStandbySwitchover && random.Chance(1, 3);
+      Fault& tamper = add(kTamper, step.cluster, races ? at_us : later_us, lasts_us);
+      tamper.amount = Pick(
+          random, {kTamperKey, kTamperKey, kTamperLease, kTamperUser, kTamperFence, kTamperFence});
+      tamper.trigger = races ? std::optional(Probe::kFenceRequested) : std::nullopt;
+    }
+    if (random.Chance(1, 2)) {
+      add(kSaveSnapshot, has_etcd || random.Chance(3, 4) ? step.cluster : 3 - step.cluster,
+          later_us, 6 * kSecond);
+    }
+    if (step.kind == kStandbyFollow && random.Chance(1, 5)) {
+      // Another leader takes over the download.
+      add(kLoseSnapshots, step.cluster, at_us, later_us - at_us + kSecond);
+      add(kPause, step.cluster, later_us, 4 * plan.settings.election_timeout_us).node =
+          kCurrentLeader;
+    }
+    if (step.kind == kStandbySwitchover && !has_etcd && random.Chance(1, 8)) {
+      // The link fails at the fence. The operator promotes the standby, and lets the source follow.
+      std::ranges::find(plan.faults, step)->lasts = Seconds(2);
+      Fault& separate = add(kSeparate, step.cluster, at_us, 12 * kSecond);
+      separate.amount = 1;
+      separate.trigger = Probe::kFenceRequested;
+      add(kTamper, step.cluster, at_us, 1).trigger = Probe::kFenceRequested;
+      add(kStandbyPromote, step.cluster, at_us + 1, 10 * kSecond).amount = 1;
+      add(kStandbyFollow, 3 - step.cluster, at_us + 2, 2 * kSecond);
+    }
+  }
+}
+
 void DrawStandby(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   settings.node_tasks = 1;
@@ -239,6 +297,7 @@ void DrawStandby(Random random, Draft& plan) {
   if (HasFault(plan, FaultKind::kRestore)) {
     AddLines(3, DeployedSettings(1, 1), random.Child(3), plan);
   }
+  AddStandbyAccidents(random.Child(5), plan);
 }
 
 // The old cluster keeps its clients. The same files may be restored twice.

@@ -4,8 +4,11 @@
 #include <optional>
 #include <string>
 #include <tuple>
+#include <variant>
 #include <vector>
 
+#include "core/kv/codec.h"
+#include "core/kv/standby/codec.h"
 #include "sim/base/fail.h"
 #include "sim/trace/describe.h"
 
@@ -69,14 +72,33 @@ void Lineage::Add(Cluster& cluster, bool may_reuse_revisions) {
 }
 
 void Lineage::SetPair(Cluster& first, Cluster& second) {
-  if (pair_[0] != nullptr) {
-    // Only a standby notices that its source was replaced.
-    is_linked_ = is_linked_ && ModelOf(second).mode() != ClusterMode::kActive;
-    may_have_diverged_ = true;
-  }
   pair_ = {&first, &second};
+  is_linked_ = false;
   Add(first);
   Add(second);
+}
+
+void Lineage::ReplaceSource(Cluster& restored) {
+  // Only a standby notices that its source was replaced.
+  is_linked_ = is_linked_ && ModelOf(*pair_[1]).mode() != ClusterMode::kActive;
+  may_have_diverged_ = true;
+  // The standby may take over from the restored history.
+  members_.at(pair_[0]->number()).has_diverged |=
+      members_.at(restored.number()).may_reuse_revisions;
+  pair_[0] = &restored;
+}
+
+bool Lineage::HasForkedCopy(const Cluster& cluster) const {
+  const ClusterMode mode = ModelOf(cluster).mode();
+  if (members_.at(cluster.number()).link.urls().empty() || mode == ClusterMode::kSeeding) {
+    return false;
+  }
+  const ModelStore& own = ModelOf(cluster).store();
+  const ModelStore& other = ModelOf(*OtherOfPair(cluster)).store();
+  const ModelStore& copy = mode == ClusterMode::kFollowing ? own : other;
+  const ModelStore& original = mode == ClusterMode::kFollowing ? other : own;
+  return copy.revision() > original.revision() ||
+         (copy.revision() >= original.compacted() && copy.keys() != original.At(copy.revision()));
 }
 
 Cluster* Lineage::OtherOfPair(const Cluster& cluster) const {
@@ -101,6 +123,11 @@ bool Lineage::IsWritable(const Cluster& cluster) {
          !ModelOf(cluster).auth().HasCorruptAlarm();
 }
 
+bool Lineage::IsStandby(const Cluster& cluster) {
+  return ModelOf(cluster).mode() == ClusterMode::kSeeding ||
+         ModelOf(cluster).mode() == ClusterMode::kFollowing;
+}
+
 void Lineage::Check(Cluster& cluster) {
   const auto found = members_.find(cluster.number());
   const Reference& model = ModelOf(cluster);
@@ -112,8 +139,9 @@ void Lineage::Check(Cluster& cluster) {
        member.checked < model.last_index();) {
     const Index index = member.checked = member.checked.Next();
     if (model.ModeAt(index) != model.ModeAt(index.Previous())) {
-      CheckModeChange(cluster, index);
+      CheckModeChange(member, index);
     }
+    CheckLinkChange(member, index);
     Revision last;
     for (const ModelStore::Change& change : model.ChangesBy(index)) {
       if (!change.is_erasure && std::exchange(last, change.id.revision) != change.id.revision) {
@@ -125,6 +153,18 @@ void Lineage::Check(Cluster& cluster) {
       std::exchange(member.was_writable, is_writable) && !is_writable &&
       OtherOfPair(cluster) != nullptr) {
     allows_two_writers_ = always_allows_two_writers_;
+  }
+  const bool had_stray_fence = member.has_stray_fence;
+  const auto& alarms = model.auth().alarms;
+  member.has_stray_fence = model.mode() == ClusterMode::kFenced
+                               ? member.link.last_fence() == kStrayFence
+                               : alarms.contains({{kStrayFence}, kv::Alarm::Type::kCorrupt}) &&
+                                     (had_stray_fence || alarms.size() == 1);
+  // It may have stood in for the fence of the other cluster.
+  if (const Cluster* const partner = OtherOfPair(cluster);
+      had_stray_fence && partner != nullptr && IsWritable(cluster) && IsWritable(*partner) &&
+      !has_closed_ports(cluster)) {
+    FenceIsLifted(/*is_lasting=*/false);
   }
 }
 
@@ -163,6 +203,11 @@ void Lineage::CheckNewRevision(Member& member, Revision revision) {
   Cluster* const partner = is_linked_ ? OtherOfPair(cluster) : nullptr;
   const bool has_two_writers =
       partner != nullptr && IsWritable(*partner) && !has_closed_ports(*partner);
+  if (partner != nullptr && has_closed_ports(cluster) && !IsStandby(*partner) &&
+      (member.was_tampered || MeaningOf(revision, cluster).contains(kStrayKey))) {
+    member.was_tampered = member.has_diverged = may_have_diverged_ = true;
+    return;
+  }
   if (has_two_writers && has_closed_ports(cluster)) {
     // etcd lets a lease expire if a fault keeps the replay from renewing it.
     const Duration closed_for = cluster.now() - closed_at_.at(cluster.number());
@@ -203,9 +248,12 @@ void Lineage::CheckNewRevision(Member& member, Revision revision) {
   }
 }
 
-void Lineage::CheckModeChange(Cluster& cluster, Index index) {
+void Lineage::CheckModeChange(Member& member, Index index) {
+  Cluster& cluster = *member.cluster;
   const Reference& model = ModelOf(cluster);
   const ClusterMode mode = model.ModeAt(index);
+  const ClusterMode before = model.ModeAt(index.Previous());
+  const Revision revision = model.RevisionAt(index.Previous());
   Cluster* const partner = OtherOfPair(cluster);
   if (partner == nullptr) {
     return;
@@ -215,24 +263,83 @@ void Lineage::CheckModeChange(Cluster& cluster, Index index) {
   }
   if (mode == ClusterMode::kSeeding || mode == ClusterMode::kFollowing) {
     is_linked_ = true;
-  } else if (mode == ClusterMode::kActive &&
-             model.RevisionAt(index) != model.RevisionAt(index.Previous())) {
-    if (!promotion_requested_[cluster.number()]) {
+    const auto [copied, skipped_to] = members_.at(partner->number()).skipped;
+    if (before == ClusterMode::kActive
+            ? revision > Revision{1}
+            : before == ClusterMode::kFenced && copied < revision && revision < skipped_to) {
+      throw Violation("one-history",
+                      Sentence("the cluster has become a standby, and would lose its revision ",
+                               revision, ", which cluster ", partner->number(), " lacks"),
+                      {when::Executed(index)});
+    }
+  } else if (mode == ClusterMode::kActive && model.RevisionAt(index) != revision) {
+    const auto is_forced = is_forced_.find(cluster.number());
+    if (const char* const wrong =
+            is_forced == is_forced_.end()     ? "nobody has promoted it, or its source responds"
+            : before == ClusterMode::kSeeding ? "it has only part of a snapshot"
+            : before == ClusterMode::kFenced && !is_forced->second
+                ? "it was fenced, and nobody has forced that"
+                : nullptr) {
       throw Violation(
           "one-writer",
-          "the cluster has skipped revisions and accepts writes, but nobody has promoted it");
+          Sentence("the cluster has skipped revisions and accepts writes, but ", wrong));
     }
+    member.skipped = {revision, model.RevisionAt(index)};
     cluster.probes().Count(Probe::kStandbyPromoted);
     FenceIsLifted(/*is_lasting=*/false);
-  } else if (mode == ClusterMode::kActive &&
-             model.ModeAt(index.Previous()) != ClusterMode::kFenced) {
+  } else if (mode == ClusterMode::kActive && before != ClusterMode::kFenced) {
     cluster.probes().Count(Probe::kSwitchedOver);
     CheckTakeover(cluster, *partner, index);
   }
 }
 
+void Lineage::CheckLinkChange(Member& member, Index index) {
+  const Cluster& cluster = *member.cluster;
+  const std::optional<kv::CommandResult>& result = ModelOf(cluster).ResultAt(index);
+  if (!result || !std::holds_alternative<kv::StandbyChanged>(*result)) {
+    return;
+  }
+  const auto command = std::get<kv::StandbyCommand>(
+      kv::DecodeCommand(cluster.judge().canonical().At(index).entry.payload.view()).value());
+  if (command.action != kv::StandbyCommand::Action::kSetState) {
+    return;
+  }
+  const bool was_switching = member.link.switchover() == v1::StandbyLink::BEGUN;
+  member.link.ParseFromString(kv::DecodeStandbyRow(command.data).value().state.link);
+  if (was_switching && member.link.switchover() == v1::StandbyLink::FINISHED &&
+      ModelOf(cluster).ModeAt(index) == ClusterMode::kFenced) {
+    CheckHandover(cluster, *OtherOfPair(cluster), index);
+  }
+}
+
+// The end of a replay. etcd is not fenced, so it may have changed since the last call.
+void Lineage::CheckHandover(const Cluster& cluster, const Cluster& etcd, Index index) const {
+  const ModelStore& ours = ModelOf(cluster).store();
+  const Reference& theirs = ModelOf(etcd);
+  const auto fail = [&](Property property, const auto&... why) {
+    throw Violation(property,
+                    Sentence("the cluster has handed over at revision ", ours.revision(),
+                             ", but etcd ", why...),
+                    {when::Executed(index)});
+  };
+  if (theirs.revision() < ours.revision() || theirs.store().At(ours.revision()) != ours.keys()) {
+    fail("one-history", "has other keys");
+  }
+  for (const auto& [id, lease] : ours.leases()) {
+    if (!theirs.lease_history().contains(id)) {
+      fail("standby", "lacks ", LeaseName(id));
+    }
+  }
+  for (const auto& [id, lease] : theirs.store().leases()) {
+    if (!ours.leases().contains(id) && id != kStrayLease && has_closed_ports(etcd) &&
+        !allows_two_writers_) {
+      fail("standby", "still has ", LeaseName(id), ", which has ended");
+    }
+  }
+}
+
 void Lineage::CheckTakeover(const Cluster& cluster, const Cluster& source, Index index) const {
-  if (allows_two_writers_ || !is_linked_) {
+  if (!is_linked_) {
     return;
   }
   const Reference& model = ModelOf(cluster);
@@ -244,11 +351,16 @@ void Lineage::CheckTakeover(const Cluster& cluster, const Cluster& source, Index
                              source.number(), why...),
                     {when::Executed(index)});
   };
-  if (IsWritable(source)) {
-    fail("one-writer", " still accepts writes");
-  }
-  if (theirs.revision() != revision || theirs.store().keys() != model.store().At(revision)) {
+  if (theirs.revision() < revision || (theirs.revision() > revision && !allows_two_writers_) ||
+      theirs.store().At(revision) != model.store().At(revision)) {
     fail("one-history", " has other keys, at revision ", theirs.revision());
+  }
+  if (allows_two_writers_) {
+    return;
+  }
+  if (IsWritable(source) || members_.at(source.number()).has_stray_fence) {
+    fail("one-writer",
+         IsWritable(source) ? " still accepts writes" : " has the fence of another standby");
   }
   for (const auto& [id, lease] : theirs.store().leases()) {
     // etcd's API gives whole seconds, but the simulated etcd may have granted a fraction.

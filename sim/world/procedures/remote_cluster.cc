@@ -17,10 +17,19 @@
 namespace lockstep::sim {
 namespace {
 
+// Returns a suffix that replaces the cluster ID of any response of etcd: all have the header as their first field.
+std::string ClusterIdSuffix(const Site& site) {
+  pb::PutResponse response;
+  response.mutable_header()->set_cluster_id(site.cluster_id);
+  return site.cluster_id == 0 ? "" : response.SerializeAsString();
+}
+
 class OldEtcdWatch final : public net::CallStream {
  public:
-  OldEtcdWatch(std::unique_ptr<net::CallStream> stream, const ModelStore& store)
-      : stream_(std::move(stream)), store_(store) {}
+  OldEtcdWatch(std::unique_ptr<net::CallStream> stream, const Site& site)
+      : stream_(std::move(stream)),
+        store_(site.cluster->judge().reference().store()),
+        suffix_(ClusterIdSuffix(site)) {}
 
   void Write(std::string_view request) override {
     etcdserverpb::WatchRequest parsed;
@@ -32,6 +41,9 @@ class OldEtcdWatch final : public net::CallStream {
   void CloseWrites() override { stream_->CloseWrites(); }
   std::optional<std::string> Read(Instant until) override {
     std::optional<std::string> bytes = stream_->Read(until);
+    if (bytes) {
+      *bytes += suffix_;
+    }
     etcdserverpb::WatchResponse response;
     if (!bytes || !loses_deletes_ || !response.ParseFromString(*bytes)) {
       return bytes;
@@ -50,6 +62,7 @@ class OldEtcdWatch final : public net::CallStream {
  private:
   const std::unique_ptr<net::CallStream> stream_;
   const ModelStore& store_;
+  const std::string suffix_;
   std::int64_t start_ = 0;
   bool loses_deletes_ = false;
 };
@@ -103,14 +116,17 @@ constexpr std::uint16_t kOtherPort = 2389;
 
 class RemoteTransport final : public net::StreamingTransport {
  public:
-  RemoteTransport(Site* sites, Cluster& caller, Process& process)
+  RemoteTransport(std::span<Site> sites, Cluster& caller, Process& process)
       : sites_(sites), caller_(caller), process_(process) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
     Site& site = SiteOf(address);
-    const auto call = [&](std::string_view path) {
-      return TransportTo(site).Call(Resolve(address), path, request, parameters);
+    const auto call = [&, suffix = ClusterIdSuffix(site)](std::string_view path) {
+      net::CallResult result =
+          TransportTo(site, path).Call(Resolve(address), path, request, parameters);
+      result.response += suffix;
+      return result;
     };
     if (method == methods::kStandbyFence.path) {
       CountFence(site);
@@ -140,10 +156,9 @@ class RemoteTransport final : public net::StreamingTransport {
                                         const net::CallParameters& parameters) override {
     const Site& site = SiteOf(address);
     std::unique_ptr<net::CallStream> stream =
-        TransportTo(site).Open(Resolve(address), method, parameters);
+        TransportTo(site, method).Open(Resolve(address), method, parameters);
     if (method == methods::kWatch.path && site.etcd_release != kNoEtcd) {
-      stream = std::make_unique<OldEtcdWatch>(std::move(stream),
-                                              site.cluster->judge().reference().store());
+      stream = std::make_unique<OldEtcdWatch>(std::move(stream), site);
     }
     if (method == methods::kWatch.path && site.watch_delay > Duration()) {
       stream = std::make_unique<DelayedStream>(std::move(stream), &process_, site.watch_delay);
@@ -157,25 +172,32 @@ class RemoteTransport final : public net::StreamingTransport {
   }
 
  private:
-  // Both clusters advertise addresses in 10.0.0.0/24. Only those of etcd are ever used from the other site.
+  // All clusters advertise addresses in 10.0.0.0/24. From another site, those lead to the first one.
   Site& SiteOf(const std::string& address) const {
-    return sites_[address.starts_with("10.2.") ? 1 : 0];
+    const std::size_t number = address.starts_with("10.2.")   ? 2
+                               : address.starts_with("10.3.") ? 3
+                                                              : 1;
+    return *std::ranges::find(sites_, number, &Site::number);
   }
 
   // Returns the address within its site's network.
   std::string Resolve(const std::string& address) const {
     const Site& site = SiteOf(address);
     const server::Address parsed = server::ParseAddress(address).value();
-    const std::uint64_t machine = std::stoull(parsed.host.substr(parsed.host.rfind('.') + 1));
+    std::uint64_t machine = 0;
     const bool is_open = (parsed.port == kOtherPort) == (site.closures > 0);
-    return is_open && machine >= 1 && machine <= site.cluster->node_count()
+    return is_open && absl::SimpleAtoi(parsed.host.substr(parsed.host.rfind('.') + 1), &machine) &&
+                   machine >= 1 && machine <= site.cluster->node_count()
                ? site.cluster->node({machine}).addresses().client.ToString()
                : "closed:1";
   }
 
-  SimTransport TransportTo(const Site& site) const {
-    return {site.cluster->calls(), process_, {.is_cut = [&site](bool to_server) {
-              return (to_server ? site.lost_requests : site.lost_responses) > 0;
+  SimTransport TransportTo(const Site& site, std::string_view method) const {
+    const bool is_snapshot = method == methods::kSnapshot.path;
+    return {site.cluster->calls(), process_, {.is_cut = [&site, is_snapshot](bool to_server) {
+              return to_server
+                         ? site.lost_requests > 0
+                         : site.lost_responses > 0 || (is_snapshot && site.lost_snapshots > 0);
             }}};
   }
 
@@ -213,7 +235,7 @@ class RemoteTransport final : public net::StreamingTransport {
     return result;
   }
 
-  Site* const sites_;
+  const std::span<Site> sites_;
   Cluster& caller_;
   Process& process_;
   bool knows_of_auth_ = false;  // etcd has last reported it as enabled
@@ -232,7 +254,7 @@ std::string Site::AddressOf(std::size_t machine, bool is_other_port) const {
                       is_other_port ? kOtherPort : AddressesOf({1}).client.port);
 }
 
-std::shared_ptr<net::StreamingTransport> NewRemoteTransport(Site* sites, Cluster& caller,
+std::shared_ptr<net::StreamingTransport> NewRemoteTransport(std::span<Site> sites, Cluster& caller,
                                                             Process& process) {
   return std::make_shared<RemoteTransport>(sites, caller, process);
 }

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <memory>
 #include <set>
+#include <span>
 #include <string>
 
 #include "net/transport.h"
@@ -19,7 +20,7 @@
 
 namespace lockstep::sim {
 
-// What is at one of the two places that the URLs of `lockstepctl standby` name.
+// What is at one of the places that the URLs of `lockstepctl standby` name.
 struct Site {
   // Returns the address of a machine, for the other site. A replay uses the other port.
   std::string AddressOf(std::size_t machine, bool is_other_port) const;
@@ -31,6 +32,8 @@ struct Site {
   int closures = 0;           // while above 0, only the other port is open
   int lost_requests = 0;      // while above 0, calls to this site are lost
   int lost_responses = 0;
+  int lost_snapshots = 0;        // likewise, only the responses of Snapshot
+  std::uint64_t cluster_id = 0;  // unless 0, it replaces the one in etcd's responses
   std::set<std::uint64_t> ineffective_fences =
       {};  // the member IDs of CORRUPT alarms that etcd only lists
 };
@@ -39,8 +42,8 @@ struct Site {
 // for an index, and waits until it has applied that.
 bool EtcdAwaitsToken(const std::string& token);
 
-// Returns the transport of a process in `caller`. `sites` has two elements. All arguments must outlive the result.
-std::shared_ptr<net::StreamingTransport> NewRemoteTransport(Site* sites, Cluster& caller,
+// Returns the transport of a process in `caller`. All arguments must outlive the result.
+std::shared_ptr<net::StreamingTransport> NewRemoteTransport(std::span<Site> sites, Cluster& caller,
                                                             Process& process);
 
 }  // namespace lockstep::sim

@@ -5,7 +5,9 @@
 
 #include "absl/strings/match.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/etcd_files/records.h"
 #include "server/node/rpc/method_table.h"
+#include "sim/drills/bolt_files.h"
 #include "sim/faults/faults.h"
 #include "sim/world/world.h"
 
@@ -21,19 +23,8 @@ StandbyProcedure::StandbyProcedure(World& world, Lineage& lineage, bool is_open)
       lineage_(lineage),
       random_(Random(world.cluster(2).plan().seed).Child(0)),
       admin_(world.cluster(2)) {
-  const Settings& settings = world.plan().settings;
-  for (const std::uint16_t number : {std::uint16_t{1}, std::uint16_t{2}}) {
-    Cluster& cluster = world.cluster(number);
-    sites_.at(number - 1U) = {.number = number,
-                              .cluster = &cluster,
-                              .etcd_release = number == 1 ? settings.etcd_release : kNoEtcd,
-                              .watch_delay = Microseconds(settings.remote_watch_delay_us)};
-    for (const std::unique_ptr<SimNode>& node : cluster.nodes()) {
-      node->machine().remote_transport = [this, &cluster](Process& process) {
-        return NewRemoteTransport(sites_.data(), cluster, process);
-      };
-    }
-  }
+  Attach(0, 1, world.cluster(1));
+  Attach(1, 2, world.cluster(2));
   lineage.SetPair(ClusterAt(0), ClusterAt(1));
   if (is_open) {
     return;
@@ -47,11 +38,25 @@ StandbyProcedure::StandbyProcedure(World& world, Lineage& lineage, bool is_open)
   });
 }
 
+void StandbyProcedure::Attach(std::size_t site, std::size_t number, Cluster& cluster) {
+  const Settings& settings = world_.plan().settings;
+  sites_.at(site) = {.number = number,
+                     .cluster = &cluster,
+                     .etcd_release = number == 1 ? settings.etcd_release : kNoEtcd,
+                     .watch_delay = Microseconds(settings.remote_watch_delay_us)};
+  for (const std::unique_ptr<SimNode>& node : cluster.nodes()) {
+    node->machine().remote_transport = [this, &cluster](Process& process) {
+      return NewRemoteTransport(sites_, cluster, process);
+    };
+  }
+}
+
 void StandbyProcedure::Stop() { admin_.Stop(); }
 
 void StandbyProcedure::Begin(const Fault& step) {
   // The operator takes one step after the other. Accidents do not wait for that.
-  const bool is_accident = step.kind == FaultKind::kSeparate || step.kind == FaultKind::kEtcdAlarm;
+  const bool is_accident = step.kind == FaultKind::kSeparate ||
+                           step.kind == FaultKind::kEtcdAlarm || step.kind >= FaultKind::kTamper;
   admin_.StartTask([this, step, is_accident, turn = is_accident ? 0 : steps_begun_++] {
     admin_.RunFor(Microseconds(1));  // a step may stop the cluster whose event has begun it
     while (steps_done_ < turn) {
@@ -67,12 +72,22 @@ void StandbyProcedure::Perform(const Fault& step, std::size_t site) {
     case FaultKind::kStartCluster:
       return;
     case FaultKind::kReplaceCluster:
-      return Replace(step.to);
+      return Replace(step);
     case FaultKind::kEtcdAlarm:
       return RaiseAndClearAlarm();
-    case FaultKind::kSeparate: {
-      int& count =
-          step.amount == 0 ? sites_.at(1 - site).lost_requests : sites_.at(1 - site).lost_responses;
+    case FaultKind::kTamper:
+      if (Tamper(1 - site, step.amount) && step.amount == kTamperFence && Outlast(step)) {
+        SetStrayFence(1 - site, false);
+      }
+      return;
+    case FaultKind::kSaveSnapshot:
+      return SaveSnapshot(site, step.lasts);
+    case FaultKind::kSeparate:
+    case FaultKind::kLoseSnapshots: {
+      Site& other = sites_.at(1 - site);
+      int& count = step.kind == FaultKind::kLoseSnapshots ? other.lost_snapshots
+                   : step.amount == 0                     ? other.lost_requests
+                                                          : other.lost_responses;
       ++count;
       Outlast(step);
       --count;
@@ -152,17 +167,93 @@ void StandbyProcedure::RaiseAndClearAlarm() {
   }
 }
 
-void StandbyProcedure::Replace(std::uint16_t by) {
+void StandbyProcedure::Replace(const Fault& step) {
+  const std::uint16_t by = step.to;
   if (!world_.clusters().contains(by) || !world_.cluster(by).plan().settings.is_deployed ||
       sites_[0].closures > 0) {
     return;
+  }
+  if (step.amount != 0 && has_etcd()) {
+    // The first checks of the restored cluster must not meet a fence.
+    admin_.Await(Seconds(60),
+                 [&] { return world_.cluster(by).end_of_faults() != SimTime::Never(); });
+    sites_[0].cluster_id = ClusterOf(world_.plan().settings).value;
   }
   ClusterAt(0).ResetClients(/*is_open=*/false);
   ClusterAt(0).CheckClients();
   ClusterAt(0).ShutDown();
   sites_[0].cluster = &world_.cluster(by);
   sites_[0].ineffective_fences.clear();
-  lineage_.SetPair(ClusterAt(0), ClusterAt(1));
+  lineage_.ReplaceSource(ClusterAt(0));
+}
+
+bool StandbyProcedure::Tamper(std::size_t site, std::int64_t what) {
+  // A new cluster must stay empty, and a restored one has a procedure of its own.
+  if (!lineage_.is_linked() || ClusterAt(site).plan().settings.is_deployed) {
+    return false;
+  }
+  pb::PutRequest put;
+  put.set_key(kStrayKey);
+  put.set_value(absl::StrCat(world_.now().ns));
+  pb::LeaseGrantRequest grant;
+  grant.set_id(static_cast<std::int64_t>(kStrayLease.value));
+  grant.set_ttl(1000);
+  pb::AuthUserAddRequest user;
+  user.set_name("stray");
+  user.mutable_options()->set_no_password(true);
+  may_have_stray_fence_.at(site) |= what == kTamperFence;
+  return what == kTamperKey ? Call<pb::PutResponse>(site, methods::kPut.path, put).ok()
+         : what == kTamperLease
+             ? Call<pb::LeaseGrantResponse>(site, methods::kLeaseGrant.path, grant).ok()
+         : what == kTamperUser
+             ? Call<pb::AuthUserAddResponse>(site, methods::kUserAdd.path, user).ok()
+             : SetStrayFence(site, true);
+}
+
+bool StandbyProcedure::SetStrayFence(std::size_t site, bool is_raised) {
+  v1::FenceRequest fence;
+  fence.set_fence(kStrayFence);
+  fence.set_lift(!is_raised);
+  pb::AlarmRequest alarm;
+  alarm.set_action(is_raised ? pb::AlarmRequest::ACTIVATE : pb::AlarmRequest::DEACTIVATE);
+  alarm.set_alarm(pb::CORRUPT);
+  alarm.set_memberid(kStrayFence);
+  return sites_.at(site).etcd_release == kNoEtcd
+             ? Call<v1::SourceState>(site, methods::kStandbyFence.path, fence).ok()
+             : Call<pb::AlarmResponse>(site, methods::kAlarm.path, alarm).ok();
+}
+
+// A snapshot must have each revision that either cluster had committed before the call.
+void StandbyProcedure::SaveSnapshot(std::size_t site, Duration timeout) {
+  if (!lineage_.is_linked()) {
+    return;
+  }
+  if (sites_.at(1 - site).closures == 0) {
+    Tamper(1 - site, kTamperKey);
+  }
+  const Revision committed = std::max(ModelAt(0).revision(), ModelAt(1).revision());
+  const Instant deadline = admin_.environment().Now() + timeout;
+  SimTransport transport(ClusterAt(site).calls(), admin_.environment(), {});
+  const auto stream = transport.Open(DrawMember(site), methods::kSnapshot.path, {});
+  stream->Write(pb::SnapshotRequest().SerializeAsString());
+  stream->CloseWrites();
+  std::string file;
+  while (const std::optional<std::string> response = stream->Read(deadline)) {
+    file += ParseAs<pb::SnapshotResponse>(*response).blob();
+  }
+  if (!stream->status() || !stream->status()->ok() || lineage_.may_have_diverged()) {
+    return;
+  }
+  namespace files = server::etcd_files;
+  const Index index{
+      files::ReadBigEndian(
+          server::bolt::Read(file).value()[files::kMetaBucket][files::kConsistentIndex])
+          .value()};
+  if (index <= ModelAt(site).last_index() && ModelAt(site).RevisionAt(index) < committed) {
+    Administrator::Fail("backup", "cluster ", site + 1, " has saved a snapshot at revision ",
+                        ModelAt(site).RevisionAt(index), ", but revision ", committed,
+                        " was committed before the call");
+  }
 }
 
 StandbyProcedure::Status StandbyProcedure::Run(const Fault& step, std::size_t site,
@@ -190,7 +281,7 @@ StandbyProcedure::Status StandbyProcedure::Run(const Fault& step, std::size_t si
       return Command(site, "Switchover", switchover, timeout);
     case FaultKind::kStandbyPromote:
       was_promoted_ = true;
-      lineage_.PromotionRequested(ClusterAt(site));
+      lineage_.PromotionRequested(ClusterAt(site), promote.force());
       return Command(site, "Promote", promote, timeout);
     default:
       return Command(site, step.kind == FaultKind::kStandbyUndo ? "UndoSwitchover" : "Compare",

@@ -42,7 +42,13 @@ class StandbyProcedure {
   bool Outlast(const Fault& step);
   void SetPortsClosed(std::size_t site, bool are_closed);
   void RaiseAndClearAlarm();
-  void Replace(std::uint16_t by);
+  void Replace(const Fault& step);
+  // Puts `cluster` at the addresses with `number`. REQUIRES: it has not started.
+  void Attach(std::size_t site, std::size_t number, Cluster& cluster);
+  // Both return whether the call has succeeded.
+  bool Tamper(std::size_t site, std::int64_t what);
+  bool SetStrayFence(std::size_t site, bool is_raised);
+  void SaveSnapshot(std::size_t site, Duration timeout);
   // Runs the command of the step once.
   Status Run(const Fault& step, std::size_t site, Duration timeout = Seconds(20));
   Status Run(FaultKind kind, std::size_t site) { return Run({.kind = kind}, site); }
@@ -63,7 +69,10 @@ class StandbyProcedure {
 
   void Require(const std::string& what, absl::FunctionRef<bool()> condition);
   void Complete();
+  void CheckRefusals(std::size_t site);
   void RepeatLastLink();
+  // Switches over to a new cluster, and back.
+  void VisitThirdCluster(std::size_t writer);
   // Takes the manual's next step. Returns true if none is left.
   bool Advance();
   // Returns why the copy that `site` runs cannot lead to a switchover, by the models and the operator's steps.
@@ -71,10 +80,12 @@ class StandbyProcedure {
   bool HasUnsafeAlarms() const;
   void HoldLease(std::size_t site);
   void CheckClientsCanMove(std::size_t to);
+  Status CheckPredecessors(std::size_t writer);
 
   World& world_;
   Lineage& lineage_;
-  std::array<Site, 2> sites_;
+  // The operator works on the first two. VisitThirdCluster() moves one of them to the end.
+  std::array<Site, 3> sites_;
   Random random_;
   std::size_t steps_begun_ = 0;
   std::size_t steps_done_ = 0;
@@ -83,6 +94,7 @@ class StandbyProcedure {
   int unsafe_attempts_ = 0;    // switchovers from an etcd that must not be fenced
   bool was_promoted_ = false;  // or that was requested
   bool has_replayed_ = false;  // likewise
+  std::array<bool, 2> may_have_stray_fence_ = {};
   std::optional<Fault>
       last_link_;  // the last step that follows or replays, unless it has succeeded
   std::string last_result_;

@@ -3,12 +3,16 @@
 #include <algorithm>
 #include <memory>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/datadir/recover.h"
 #include "server/node/rpc/method_table.h"
+#include "sim/drills/offline_drill.h"
+#include "sim/faults/faults.h"
 #include "sim/world/procedures/standby.h"
 #include "sim/world/world.h"
 
@@ -25,11 +29,50 @@ bool ChangesKeyTwice(const ModelStore& store, Revision after) {
       });
 }
 
+// A recovery from the files of a standby or a fenced cluster must keep its mode and its link.
+void CheckRecoveryKeepsMode(const Cluster& cluster) {
+  if (cluster.Leader() == NodeId() || MayLoseFiles(cluster.plan())) {
+    return;
+  }
+  const SimNode& node = cluster.node(cluster.Leader());
+  const kv::Machine& machine = node.replica().machine();
+  if (machine.standby().is_active() ||
+      machine.applied_index() != node.replica().node().log().last_index()) {
+    return;
+  }
+  OfflineDrill drill(node.disk(), Random(cluster.plan().seed),
+                     FailureOf("recovery", "in a recovery from the files", node.id()));
+  server::RecoverOptions options;
+  options.data_dir = "/";
+  options.new_cluster_name = "recovered";
+  options.peer_address = options.client_address = "drill:2380";
+  drill.Check(drill.RunCommand([&] { return server::Recover(drill.host(), options).status(); }));
+  const storage::NodeFiles files = drill.Check(
+      drill.LockFiles("/", {server::ClusterIdFromName(options.new_cluster_name), node.id()}));
+  if (kv::Machine::FromImage(files.stored.image).value().standby().state() !=
+      machine.standby().state()) {
+    drill.Fail(
+        "the cluster was a standby or fenced, but the recovery has changed its mode or its link");
+  }
+}
+
+// Whether a cluster that is no standby still has a standby's temporary file.
+bool KeepsTemporaryFile(const Cluster& cluster) {
+  return !Lineage::IsStandby(cluster) &&
+         std::ranges::any_of(cluster.HealthyNodes(/*only_members=*/true), [&](NodeId id) {
+           return std::ranges::any_of(cluster.node(id).disk().List(), [](const std::string& name) {
+             return name.starts_with("standby-");
+           });
+         });
+}
+
 }  // namespace
 
 std::vector<Cluster*> StandbyProcedure::Finish() {
   is_finishing_ = true;
   world_.cluster(2).Heal();
+  CheckRecoveryKeepsMode(ClusterAt(0));
+  CheckRecoveryKeepsMode(ClusterAt(1));
   const auto await_tasks = [this] {
     while (!admin_.idle()) {
       world_.Step();
@@ -39,7 +82,7 @@ std::vector<Cluster*> StandbyProcedure::Finish() {
   admin_.StartTask([this] { Complete(); });
   await_tasks();
   std::vector<Cluster*> writers;
-  for (std::size_t site = 0; site < sites_.size(); ++site) {
+  for (std::size_t site = 0; site < sites_.size() && sites_.at(site).cluster != nullptr; ++site) {
     Cluster& cluster = ClusterAt(site);
     if (cluster.plan().settings.is_deployed) {
       continue;  // its own procedure ends it
@@ -57,7 +100,7 @@ std::vector<Cluster*> StandbyProcedure::Finish() {
 
 void StandbyProcedure::Require(const std::string& what, absl::FunctionRef<bool()> condition) {
   const auto is_beyond_repair = [this] {
-    return std::ranges::any_of(sites_, [](const Site& site) {
+    return std::ranges::any_of(std::span(sites_).first(2), [](const Site& site) {
       return !site.cluster->MajorityIsLeft() || site.cluster->judge().HasSeenAlteredData();
     });
   };
@@ -71,6 +114,8 @@ void StandbyProcedure::Require(const std::string& what, absl::FunctionRef<bool()
 
 void StandbyProcedure::Complete() {
   is_complete_ = true;
+  CheckRefusals(0);
+  CheckRefusals(1);
   RepeatLastLink();
   const bool had_taken_over = Lineage::IsWritable(ClusterAt(1)) && lineage_.is_linked();
   if (is_complete_ && lineage_.is_linked() && !had_taken_over &&
@@ -85,12 +130,16 @@ void StandbyProcedure::Complete() {
     return;
   }
   const std::size_t writer = Lineage::IsWritable(ClusterAt(1)) && lineage_.is_linked() ? 1 : 0;
-  if (lineage_.is_linked() && !lineage_.may_have_diverged() &&
-      ModelAt(1 - writer).mode() != kv::ClusterMode::kSeeding &&
-      ModelAt(1 - writer).mode() != kv::ClusterMode::kFollowing) {
+  const bool has_switched = lineage_.is_linked() && !lineage_.may_have_diverged() &&
+                            !Lineage::IsStandby(ClusterAt(1 - writer));
+  if (has_switched) {
     CheckClientsCanMove(writer);
   }
   admin_.Await(Seconds(30), [this] { return admin_.environment().task_count() == 1; });
+  if (world_.plan().settings.standby_epilogue == 2 && is_complete_ && has_switched &&
+      sites_[0].closures + sites_[1].closures == 0 && sites_.at(writer).etcd_release == kNoEtcd) {
+    VisitThirdCluster(writer);
+  }
   // Few lines of a plan come after a takeover. An alarm that lifts etcd's fence may come at any later time.
   if (has_etcd() && writer == 1 && sites_[0].closures == 0) {
     RaiseAndClearAlarm();
@@ -99,6 +148,9 @@ void StandbyProcedure::Complete() {
   while (sites_.at(writer).closures > 0) {
     SetPortsClosed(writer, false);
   }
+  Require("the temporary files must be removed", [this] {
+    return !KeepsTemporaryFile(ClusterAt(0)) && !KeepsTemporaryFile(ClusterAt(1));
+  });
   v1::RetireRequest retire;
   retire.set_force(true);
   Require("`retire` must succeed", [&] {
@@ -106,6 +158,33 @@ void StandbyProcedure::Complete() {
     return status.ok() &&
            (status->predecessors().empty() || Command(writer, "Retire", retire).ok());
   });
+}
+
+// What the cluster at `site` must refuse or report. Lineage judges a command that succeeds.
+void StandbyProcedure::CheckRefusals(std::size_t site) {
+  const std::size_t other = 1 - site;
+  const auto get_status = [this](std::size_t of) {
+    return Command(of, "Status", v1::StandbyStatusRequest());
+  };
+  if (may_have_stray_fence_.at(other)) {
+    if (sites_.at(site).etcd_release == kNoEtcd) {
+      Run(FaultKind::kStandbySwitchover, site).IgnoreError();
+    }
+    Require("another standby must be able to lift its fence",
+            [&] { return SetStrayFence(other, false); });
+  }
+  Require("a copy that has diverged must be reported", [&] {
+    if (!lineage_.HasForkedCopy(ClusterAt(site))) {
+      return true;
+    }
+    const Status status = get_status(site);
+    Run(FaultKind::kStandbyCompare, site).IgnoreError();
+    return status.ok() && !(status->divergence().empty() && status->error().empty());
+  });
+  if (world_.plan().settings.standby_epilogue != 0 && is_complete_ && !was_promoted_ &&
+      sites_.at(other).closures == 0 && get_status(other).ok()) {
+    Command(site, "Promote", v1::PromoteStandbyRequest()).IgnoreError();
+  }
 }
 
 // A `follow` or `replay` that has failed during the faults must succeed now, if the manual allows it.
@@ -128,9 +207,41 @@ void StandbyProcedure::RepeatLastLink() {
   }
 }
 
+// The new cluster takes the place of the fenced one, which keeps running.
+void StandbyProcedure::VisitThirdCluster(std::size_t writer) {
+  Cluster& third = *world_.AddCluster(0, world_.plan().settings);
+  sites_[2] = sites_.at(1 - writer);
+  Attach(1 - writer, 3, third);
+  lineage_.SetPair(ClusterAt(0), ClusterAt(1));
+  third.SetOpen(false);
+  third.Start();
+  third.Heal();
+  for (const std::size_t site : {1 - writer, writer}) {
+    Require("`follow` must succeed", [&] { return Run(FaultKind::kStandbyFollow, site).ok(); });
+    Require("the switchover must succeed", [&] { return Advance(); });
+    Require("`status` must succeed", [&] { return CheckPredecessors(site).ok(); });
+  }
+}
+
+// Only the fence of a predecessor is raised again.
+StandbyProcedure::Status StandbyProcedure::CheckPredecessors(std::size_t writer) {
+  const Status status = Command(writer, "Status", v1::StandbyStatusRequest());
+  for (const Site& site : sites_) {
+    const auto is_site = [&site](const v1::StandbyStatus::Predecessor& each) {
+      return each.urls(0).starts_with(absl::StrCat("http://10.", site.number, "."));
+    };
+    if (status.ok() && site.cluster != nullptr && &site != &sites_.at(writer) &&
+        std::ranges::none_of(status->predecessors(), is_site)) {
+      Administrator::Fail("standby", "cluster ", site.cluster->number(),
+                          " has had the data, but is no predecessor: ", last_result_);
+    }
+  }
+  return status;
+}
+
 bool StandbyProcedure::Advance() {
   constexpr int kUnsafeAttempts = 8;
-  for (std::size_t site = has_etcd() ? 1 : 0; site < sites_.size(); ++site) {
+  for (std::size_t site = has_etcd() ? 1 : 0; site < 2; ++site) {
     const Status status = Command(site, "Status", v1::StandbyStatusRequest());
     if (!status.ok()) {
       return false;
@@ -197,13 +308,11 @@ const char* StandbyProcedure::FindObstacle(std::size_t site) const {
   if (lineage_.may_have_diverged()) {
     return "a promotion, a restore or a lost fence may have forked the history";
   }
-  if (own.mode() == kv::ClusterMode::kSeeding || own.mode() == kv::ClusterMode::kFollowing) {
+  if (Lineage::IsStandby(ClusterAt(site))) {
     return HasUnsafeAlarms()                  ? "the fence would turn off etcd's permission checks"
            : sites_.at(1 - site).closures > 0 ? "the source's ports are closed"
-           : other.mode() == kv::ClusterMode::kSeeding ||
-                   other.mode() == kv::ClusterMode::kFollowing
-               ? "the source is a standby too"
-               : nullptr;
+           : Lineage::IsStandby(ClusterAt(1 - site)) ? "the source is a standby too"
+                                                     : nullptr;
   }
   return !lineage_.is_linked()                        ? "etcd was never the source"
          : own.store().compacted() > other.revision() ? "the history that etcd lacks is compacted"
