@@ -511,7 +511,7 @@ absl::StatusOr<MaintenanceResult> StateStore::Impl::FreeSpace(std::uint64_t copi
       .has_copied_much = has_copied_much};
 }
 
-// A free page at the end of the file is dropped at no cost, but a used one is copied. Only the result shows which it was.
+// A used page at the end of the file is copied, and a free one often is not. Only the write-ahead log shows the cost.
 absl::Status StateStore::Impl::ShrinkWithin(std::uint64_t pages, std::uint64_t copied_bytes_max) {
   const std::uint64_t batch_max = std::max<std::uint64_t>(copied_bytes_max / moved_.page_bytes, 1);
   do {

@@ -44,7 +44,7 @@ TEST_F(MaintenanceScheduleTest, ScrubsLessWhileAMemberCatchesUp) {
 
 TEST_F(MaintenanceScheduleTest, ScrubsLessBesideWritesOnASlowDisk) {
   const auto step_after_write = [this](Duration takes) {
-    schedule_.StateWritten(schedule_.deadline() - Milliseconds(1));
+    schedule_.StateWritten(schedule_.deadline() + Duration{-1});
     return Step({}, takes).scrub_bytes;
   };
   EXPECT_EQ(step_after_write(Milliseconds(800)), 1U << 20);

@@ -174,12 +174,14 @@ TEST_F(StateValuesTest, AStepOfShrinkingCopiesAboutItsLimit) {
   EXPECT_EQ(store_->TakeStored().image, logged_.machine.ToImage());
 }
 
-TEST_F(StateValuesTest, FreePagesAtTheEndDoNotCountAsCopied) {
-  Put("first", "");
+TEST_F(StateValuesTest, AStepDropsMoreFreePagesThanItMayCopy) {
+  constexpr std::uint64_t kLimit = 512 << 10;
   Fill(1000, 10'000);
   Fill(1000, 0);
-  EXPECT_FALSE(state().Maintain({.copied_bytes_max = 1 << 20}).value().has_copied_much);
-  EXPECT_LT(FileBytes(), 500'000U);
+  ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
+  const std::uint64_t full = FileBytes();
+  ASSERT_EQ(state().Maintain({.copied_bytes_max = kLimit}).status(), absl::OkStatus());
+  EXPECT_LT(FileBytes(), full - 3 * kLimit);
 }
 
 TEST_F(StateValuesTest, FreeBytesFollowEachCommitAndHoldNoReadLock) {
