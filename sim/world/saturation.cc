@@ -626,10 +626,10 @@ void Saturation::CheckBurst() {
 
 void Saturation::CheckFullIndex() {
   const NodeId leader = cluster_.Leader();
-  // The burst leaves history. Freeing a segment of versions is one step, which does not shrink with the plan's slices.
-  constexpr std::int64_t kSegmentUnitsMax = 2048;
+  // Later writes wait until the puts that a leader has admitted are applied. That must fit the bound of a wait.
+  constexpr std::int64_t kAdmittedUnits = 20480;
   if (settings_.work_unit_ns != 0 &&
-      Duration{settings_.work_unit_ns * kSegmentUnitsMax} < election_timeout_ / 2) {
+      Duration{settings_.work_unit_ns * kAdmittedUnits} < election_timeout_ * 5) {
     load_.StartProbesDuringBursts(cluster_.node(leader).addresses().client.ToString());
     AwaitClients();
   }
@@ -659,7 +659,7 @@ void Saturation::CheckFullIndex() {
 }
 
 void Saturation::CheckRelease(const std::map<NodeId, Usage>& before) {
-  // The versions that an entry erases, and the bytes of a maintenance step, do not shrink with the machine's speed.
+  // The bounds below do not grow with the time that a slow machine needs to free its space.
   for (const NodeId id : members_) {
     cluster_.node(id).machine().latency.MakePerfect();
   }

@@ -6,6 +6,8 @@
 #include <span>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
+#include "core/base/buggify.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/membership/bootstrap_protocol.h"
 #include "sim/check/checker.h"
@@ -155,6 +157,9 @@ class ForkChecker : public Checker {
     if (proof == nullptr) {
       return;
     }
+    Buggifier* const buggifier =
+        std::exchange(current_buggifier, nullptr);  // it would record a fault
+    const absl::Cleanup restore = [buggifier] { current_buggifier = buggifier; };
     raft::Node copy = raft;
     copy.Receive(forked, raft.now());
     const auto is_refusal = [](const raft::Message& each) {
