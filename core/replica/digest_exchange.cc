@@ -48,7 +48,11 @@ void DigestExchange::Receive(const raft::Message& message, const raft::Node& nod
     if (member != nullptr &&
         (member->incarnation == Incarnation() || member->incarnation == message.incarnation)) {
       checker_.Reported(message.from, message.state);
-      agreed_ = checker_.Agree(node.config().id, membership);
+      // The digest of an idle moment is soon forgotten, but the disputes that it has settled must stay settled.
+      if (const raft::StateDigest agreed = checker_.Agree(node.config().id, membership);
+          agreed.index >= agreed_.index) {
+        agreed_ = agreed;
+      }
     }
   }
 }

@@ -57,6 +57,16 @@ class MismatchChecker : public Checker {
     if (ReportsMismatch(message) && !judge_.HasSeenAlteredData() && !node.has_foreign_identity()) {
       Fail("replica-digest", node, "reported a digest mismatch, but no node's data was altered");
     }
+    const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+    if (append == nullptr || !judge_.HasSeenAlteredData()) {
+      return;
+    }
+    Index& agreed = agreed_[{node.id(), message.term}];
+    if (message.state.index < agreed) {
+      Fail("replica-digest", node, "reported that a quorum agrees on index ", message.state.index,
+           ", but had reported index ", agreed, ", which settles all earlier disputes");
+    }
+    agreed = message.state.index;
   }
 
   void Diverged(const SimNode& node, const std::string& why) override {
@@ -80,6 +90,7 @@ class MismatchChecker : public Checker {
   }
 
   std::map<std::pair<NodeId, Term>, std::uint64_t> rounds_;  // by receiver
+  std::map<std::pair<NodeId, Term>, Index> agreed_;          // by leader
 };
 
 // A leader must keep at least this many of the latest digests.
