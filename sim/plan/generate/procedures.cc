@@ -269,6 +269,26 @@ void AddStandbyAccidents(Random random, Draft& plan) {
   }
 }
 
+// Faults and mistakes usually end a procedure early. This removes those before one of its later steps.
+void SpareEarlierSteps(Random random, Draft& plan) {
+  using enum FaultKind;
+  const auto is_planned_step = [](const Fault& fault) {
+    return fault.kind >= kStandbyFollow && fault.kind <= kStandbyStopReplay &&
+           fault.lasts >= Seconds(3);
+  };
+  std::vector<SimTime> times;
+  for (const Fault& fault : plan.faults) {
+    if (is_planned_step(fault) && fault.kind != kStandbyFollow) {
+      times.insert(times.end(), fault.kind == kStandbyReplay ? 4 : 1, fault.at);
+    }
+  }
+  const SimTime until = times.empty() ? SimTime() : times[random.Below(times.size())];
+  std::erase_if(plan.faults, [&](const Fault& fault) {
+    return fault.at <= until && !is_planned_step(fault) && fault.kind != kStartCluster &&
+           fault.kind != kRestore && fault.kind != kReplaceCluster && fault.kind != kClosePorts;
+  });
+}
+
 void DrawStandby(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   settings.node_tasks = 1;
@@ -298,6 +318,9 @@ void DrawStandby(Random random, Draft& plan) {
     AddLines(3, DeployedSettings(1, 1), random.Child(3), plan);
   }
   AddStandbyAccidents(random.Child(5), plan);
+  if (random.Child(6).Chance(HasFault(plan, FaultKind::kStandbyReplay) ? 2 : 1, 3)) {
+    SpareEarlierSteps(random.Child(7), plan);
+  }
 }
 
 // The old cluster keeps its clients. The same files may be restored twice.
