@@ -60,7 +60,8 @@ server::Settings ServerLimitsOf(const Settings& settings, NodeId id) {
     config.watch_limits.event_bytes_max =
         std::min(config.watch_limits.event_bytes_max, server.memory_bytes_max / 64);
     for (std::uint64_t* const bytes :
-         {&config.raft.snapshot_part_bytes, &config.raft.append_bytes_max, &config.load_bytes}) {
+         {&config.raft.snapshot_part_bytes, &config.raft.append_bytes_max, &config.load_bytes,
+          &config.segment_bytes}) {
       *bytes = std::min(*bytes, server.memory_bytes_max / 64);
     }
     if (config.maintenance_interval == Duration()) {  // it returns memory and disk space

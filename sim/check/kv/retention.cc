@@ -92,7 +92,7 @@ class RetentionChecker : public Checker {
     const ReplicaConfig& config = node.config();
     // A shortage of disk space or memory ends any retention.
     if (compact == nullptr || compact->advances || requested_.contains(compact->revision) ||
-        state.has_neared_limit ||
+        state.has_neared_limit || node.IsTouchedBy(Cause::kFull, config.raft.election_timeout) ||
         (config.history_bytes != 0 && state.past_bytes > config.history_bytes)) {
       return;
     }
