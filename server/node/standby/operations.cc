@@ -54,8 +54,8 @@ absl::Status CheckMayFollow(const LocalState& state) {
 absl::Status CheckSource(const Member& source, const Link& link, const LocalState& state) {
   LOCKSTEP_ASSIGN_OR_RETURN(const RemoteState theirs, source.State());
   if (state.is_standby()) {
-    const bool is_same =
-        link.cluster_id() == state.link.cluster_id() && link.origin() == state.link.origin();
+    const bool is_same = link.origin() == state.link.origin() &&
+                         (link.origin() != 0 || link.cluster_id() == state.link.cluster_id());
     return is_same ? absl::OkStatus()
                    : Refuse(absl::StrCat(
                          "this cluster follows another source, at ",

@@ -53,8 +53,11 @@ absl::Status Member::OtherCluster() const {
                    "data directory has that effect"));
 }
 
+// A Lockstep cluster may have begun to report its origin, which a member that lagged did not know when it was identified.
 absl::Status Member::CheckHeader(const pb::ResponseHeader& header) const {
-  return cluster_id_ == 0 || header.cluster_id() == cluster_id_ ? absl::OkStatus() : OtherCluster();
+  const bool is_same = cluster_id_ == 0 || header.cluster_id() == cluster_id_ ||
+                       (origin_ != 0 && header.cluster_id() == origin_);
+  return is_same ? absl::OkStatus() : OtherCluster();
 }
 
 absl::Status Member::Invoke(std::string_view method, const google::protobuf::MessageLite& request,
