@@ -281,10 +281,12 @@ bool StandbyProcedure::Advance() {
   const int writers =
       (Lineage::IsWritable(ClusterAt(0)) ? 1 : 0) + (Lineage::IsWritable(ClusterAt(1)) ? 1 : 0);
   // Each of two promotions may have fenced the other cluster. A guard cannot fence an etcd that it does not reach, or
-  // that would lose its permission checks.
+  // that would lose its permission checks, and must not fence a restored cluster at its predecessor's addresses.
+  const bool is_source_restored = ClusterAt(0).plan().settings.is_deployed;
   if (writers != 1 && lineage_.is_linked() &&
       (writers == 0 ? was_promoted_ || lineage_.may_have_diverged()
-                    : sites_[0].closures + sites_[1].closures > 0 || HasUnsafeAlarms())) {
+                    : sites_[0].closures + sites_[1].closures > 0 || HasUnsafeAlarms() ||
+                          (was_promoted_ && is_source_restored))) {
     is_complete_ = false;
   }
   return writers == 1 || !lineage_.is_linked() || !is_complete_;
