@@ -29,7 +29,7 @@ L01 L02 L04 L05 L07 L08 L10 L11 L13 L14 L16 L17 L19 L20
 K01 K02 K04 K05 K07 K08 K10 K11 K13 K14 K16 K17 K19 K20 K22 K23 K25 K26
 '''.split()
 # The letters of rows that are in no catalogue.
-OWN = 'ABDFGHMNOPQUVWXY'
+OWN = 'ABDFGHJMNOPQUVWXY'
 
 DIRECTORY = ROOT / 'tests/data/mutants'
 PATHS = {path.name.removesuffix(SUFFIX): path for path in sorted(DIRECTORY.iterdir()) if path.suffix != '.md'}
