@@ -194,7 +194,10 @@ TEST(ClusterTimeTest, NoCompactionIsDueWhileAnAlarmWouldRefuseIt) {
 
 TEST(ClusterTimeTest, CompactedHistoryIsErasedSoonerWhileWritesAreRefused) {
   const auto time_to_erase = [](bool lacks_space) {
-    Replicas replicas(1, [](ReplicaConfig& config) { config.disk_reserve_bytes = 1000; });
+    Replicas replicas(1, [](ReplicaConfig& config) {
+      config.disk_reserve_bytes = 1000;
+      config.slice_units = 1 << 20;  // Run() would resume a paused entry only after 10 ms
+    });
     const std::uint64_t leader = replicas.Leader();
     kv::Transact puts;
     for (int key = 0; key < 100; ++key) {

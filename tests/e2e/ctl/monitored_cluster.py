@@ -1,5 +1,6 @@
 """A cluster that `lockstepctl doctor` and Prometheus observe, for doctor_test.py."""
 
+import functools
 import json
 import os
 import shutil
@@ -65,8 +66,13 @@ class MonitoredCluster(Cluster):
         return self[node].ctl(*arguments, code=None, stdin='secret\n')
 
     def enable_auth(self):
+        def is_done(command):
+            result = self.try_ctl(*command.split())
+            # An attempt that has timed out may have taken effect.
+            return result.returncode == 0 or 'already exists' in result.stderr
+
         for command in ('user add root', 'user add monitor', 'user grant-role root root', 'auth enable'):
-            wait(command, lambda: self.try_ctl(*command.split()).returncode == 0, TIMEOUT_S)
+            wait(command, functools.partial(is_done, command), TIMEOUT_S)
 
     def enable_tls(self, days=365):
         """Configures mTLS on both ports with a certificate valid for `days`, and returns the Certificates."""
