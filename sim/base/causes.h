@@ -23,7 +23,7 @@ enum class Cause : std::uint8_t {
   kNoSpace,    // a fault limited the disk's free space
   kBacklog,    // so much was applied during a checkpoint that writes may be paced
   kUnreadResponse,  // a client that reads nothing had a call open
-  kUnreadEvents,    // clients had not read so many events that further ones may wait
+  kUnreadEvents,    // unread events had filled a watch window, so further ones may wait
   kOverload,        // the requests in flight had reached a limit of the member
   kFull,            // the member refused more data, and the checks of disk space agreed
   kPinnedData,      // a snapshot was being read from state.db, or a long compaction was running

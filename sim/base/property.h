@@ -68,7 +68,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"log-retention", "Log compaction keeps entries for followers that are live or lag a little, and those after a snapshot in flight.", "entries_retained snapshot_log_bytes_max"},
   {"snapshot-transfer", "Snapshots are intact, keep their rate, and resume after a restart. Their views and chunks are removed when no longer needed.", "snapshot_bytes_per_second snapshot_kept_us"},
   {"clean-shutdown", "After a clean shutdown a node has stored and serves all that it had applied."},
-  {"backup", "A snapshot or scheduled backup restores the committed state. Scheduled ones are written, current, and pruned only when enough newer ones exist.", "backup_interval_us"},
+  {"backup", "A snapshot or scheduled backup restores the committed state. Scheduled ones are written, current, and pruned only when enough newer ones exist. An unread snapshot is closed.", "backup_interval_us"},
   {"recovery", "A recovered cluster has the survivor's data, and the old files survive. A salvage keeps or lists each key."},
   {"member-directory", "A node's data follows etcd's `member/` directory, and is never deleted."},
   {"", "Membership"},

@@ -107,6 +107,9 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   draw(&thresholds.standby_entry_bytes, {1, 200});
   draw(&thresholds.standby_buffer_bytes, {1, 300});
   draw(&thresholds.standby_page_keys, {2, 7});
+  if (random.Chance(1, 2)) {
+    thresholds.snapshot_send_timeout = election * 3;
+  }
   return limits;
 }
 
@@ -196,7 +199,8 @@ void NodeServices::Listen() {
                                                 : nullptr,
                        .denied_requests = limits_.denied_requests,
                        .memory = &driver_.memory(),
-                       .queued_passwords_max = limits_.thresholds.queued_passwords_max});
+                       .queued_passwords_max = limits_.thresholds.queued_passwords_max,
+                       .snapshot_send_timeout = limits_.thresholds.snapshot_send_timeout});
 }
 
 void NodeServices::ClosePorts() {

@@ -389,10 +389,24 @@ void RpcPort::Tick() {
     if (call->finished() || !call->is_full() || call->link->socket != 0) {
       continue;
     }
+    CheckUnreadSnapshot(*call);
     limits_.is_memory_overdrawn = options_.memory != nullptr && options_.memory->IsOverdrawn();
     if (!EndIfUnread(*call, /*are_buffers_full=*/false)) {
       ScheduleTick();
     }
+  }
+}
+
+// An open snapshot pins state.db, and takes one of two slots.
+void RpcPort::CheckUnreadSnapshot(const ServerCall& call) const {
+  const Duration unread_for = process_.Now() - call.last_read;
+  if (call.method->first == methods::kSnapshot.path &&
+      unread_for > options_.snapshot_send_timeout * 2 &&
+      !network_.network_.causes().Touched(Cause::kDelay, machine(), unread_for,
+                                          network_.scheduler_.now())) {
+    throw Violation("backup", absl::StrCat("node ", machine().value,
+                                           " keeps a snapshot open that has not been read for ",
+                                           unread_for.ns / Milliseconds(1).ns, " ms"));
   }
 }
 

@@ -51,6 +51,7 @@ class RpcPort final : public server::rpc::CallReturn, private PortSockets::Calls
     server::rpc::DeniedRequestAllowance denied_requests = {};
     MemoryLedger* memory = nullptr;  // null: no limit
     std::size_t queued_passwords_max = SIZE_MAX;
+    Duration snapshot_send_timeout = Seconds(60);
   };
 
   // REQUIRES: the address is free; `network` and `process` outlive the port; every unary call is returned before the
@@ -127,6 +128,7 @@ class RpcPort final : public server::rpc::CallReturn, private PortSockets::Calls
   // Applies the read timeouts from now on, for as long as any call has a full window.
   void ScheduleTick();
   void Tick();
+  void CheckUnreadSnapshot(const ServerCall& call) const;
   // Returns false if the call may stay.
   bool EndIfUnread(ServerCall& call, bool are_buffers_full);
   void Respond(const std::shared_ptr<server::rpc::Call>& returned);

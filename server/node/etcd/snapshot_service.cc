@@ -31,8 +31,6 @@ constexpr std::size_t kMessagesPerChunk = 8;
 constexpr Duration kConfirmTimeout = Seconds(1);
 // How many election timeouts a member gets to find a leader and replay its log.
 constexpr int kReplayTimeouts = 5;
-// The call fails if its stream does not become writable for this long.
-constexpr Duration kSendTimeout = Seconds(60);
 constexpr Duration kPollInterval = Milliseconds(50);
 
 }  // namespace
@@ -163,7 +161,8 @@ class SnapshotService::SnapshotTask {
   // Returns once the stream can accept the next chunk.
   absl::Status SendChunk(std::vector<std::string> messages, const NodeSnapshot& snapshot) {
     PostToStream(std::move(messages), std::nullopt);
-    for (const Instant end = node_.Now() + kSendTimeout; !AwaitWritable();) {
+    const Instant end = node_.Now() + node_.thresholds.snapshot_send_timeout;
+    while (!AwaitWritable()) {
       LOCKSTEP_RETURN_IF_ERROR(snapshot.Check());
       if (node_.Now() >= end) {
         return Error(absl::StatusCode::kDeadlineExceeded,

@@ -112,6 +112,8 @@ struct ServiceThresholds {
   std::size_t renewals_in_flight = 500;
   // Snapshot bytes per message, as in etcd.
   std::size_t snapshot_message_bytes = 32 << 10;
+  // A snapshot's call fails if its stream does not become writable for this long.
+  Duration snapshot_send_timeout = Seconds(60);
   // How often readiness and free disk space are checked, unless the node is healthy and idle.
   Duration health_interval = Milliseconds(100);
   // The number of concurrent password hashes, and the capacity of their queue.

@@ -65,9 +65,8 @@ void Identities::Identified(const SimNode& node, const server::Settings& server)
     const std::optional<server::MemberFile> known = node.StoredMemberFile();
     if (known.has_value() && known->membership.Find(known->node) != nullptr &&
         known->last_run.peer_address != node.addresses().peer.ToString()) {
-      FailMachine(
-          "cluster-identity", node,
-          "started at a new address, but auto-move is off and nobody has confirmed the move");
+      FailMachine("cluster-identity", node,
+                  "started at a new address, but auto-move is off and the move is unconfirmed");
     }
   }
 }

@@ -151,6 +151,8 @@ class StandbySteps {
   }
 
   void Replay() {
+    // The ports close at their time, whether or not the switchover has finished.
+    at_us_ += Pick(random_, {0, 4, 4, 4}) * kSecond;
     if (!random_.Chance(1, 10)) {
       Line(FaultKind::kClosePorts, 1,
            random_.Chance(1, 8) ? random_.Between(1, 6 * kSecond) : kHour);
@@ -180,7 +182,16 @@ class StandbySteps {
     Fault& restore = Line(FaultKind::kRestore, 1, 0);
     restore.amount = random_.Between(1, kSecond);
     restore.to = 3;
+    const std::int64_t restored_us = at_us_;
     at_us_ += random_.Between(0, 4 * kSecond);
+    // Both clusters go on, and the restored one may get ahead.
+    Random writes = random_.Child(0);
+    for (const std::uint16_t cluster : {std::uint16_t{1}, std::uint16_t{3}}) {
+      for (std::int64_t left = cluster == 1 ? 3 : Pick(writes, {0, 60, 60, 60}); left > 0; --left) {
+        plan_.Add(ClientAction::kPut, writes.Between(restored_us, at_us_), writes).cluster =
+            cluster;
+      }
+    }
     Line(FaultKind::kReplaceCluster, 1, 0).to = 3;
     at_us_ += 2 * kSecond;
     SwitchOver(2, /*is_last=*/true);
@@ -199,15 +210,15 @@ void ChangeUsersDuringReplay(Random random, Draft& plan) {
     return each.action == ClientAction::kAuthAdmin;
   });
   const bool etcd_has_users = plan.settings.etcd_release != kEtcd3516 && random.Chance(3, 4);
-  for (std::int64_t i = 0; etcd_has_users && i < 5; ++i) {
-    plan.Add(ClientAction::kAuthAdmin, (2 + i) * kSecond / 4, random).keys = {0};
-  }
   const std::int64_t replay_us =
       std::ranges::find(plan.faults, FaultKind::kStandbyReplay, &Fault::kind)->at.ns / 1000;
+  for (std::int64_t i = 0; etcd_has_users && i < 10; ++i) {
+    plan.Add(ClientAction::kAuthAdmin, kSecond + i * replay_us / 50, random).keys = {0};
+  }
   for (std::int64_t i = 0; i < 40; ++i) {
     PlannedOperation& operation =
         plan.Add(i % 4 == 0 ? ClientAction::kAuthAdmin : ClientAction::kPut,
-                 replay_us + (10 + i) * kSecond / 20, random);
+                 replay_us + (10 + i) * kSecond / 10, random);
     operation.keys = {0};
     operation.cluster = 2;
   }
@@ -269,7 +280,8 @@ void AddStandbyAccidents(Random random, Draft& plan) {
   }
 }
 
-// Faults and mistakes usually end a procedure early. This removes those before one of its later steps.
+// Faults and mistakes usually end a procedure early. This removes those before one of its later steps, and
+// gives the steps up to that one enough time.
 void SpareEarlierSteps(Random random, Draft& plan) {
   using enum FaultKind;
   const auto is_planned_step = [](const Fault& fault) {
@@ -280,6 +292,8 @@ void SpareEarlierSteps(Random random, Draft& plan) {
   for (const Fault& fault : plan.faults) {
     if (is_planned_step(fault) && fault.kind != kStandbyFollow) {
       times.insert(times.end(), fault.kind == kStandbyReplay ? 4 : 1, fault.at);
+    } else if (fault.kind == kReplaceCluster) {
+      times.push_back(fault.at);
     }
   }
   const SimTime until = times.empty() ? SimTime() : times[random.Below(times.size())];
@@ -287,13 +301,19 @@ void SpareEarlierSteps(Random random, Draft& plan) {
     return fault.at <= until && !is_planned_step(fault) && fault.kind != kStartCluster &&
            fault.kind != kRestore && fault.kind != kReplaceCluster && fault.kind != kClosePorts;
   });
+  for (Fault& fault : plan.faults) {
+    if (fault.at <= until && is_planned_step(fault)) {
+      fault.lasts = Seconds(60);
+    }
+  }
 }
 
 void DrawStandby(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   settings.node_tasks = 1;
   settings.auth = Pick(random, {0, 1});
-  settings.etcd_release = Pick(random, {kNoEtcd, kNoEtcd, kNoEtcd, kEtcd3516, kEtcd3536, kEtcd371});
+  settings.etcd_release =
+      Pick(random, {kNoEtcd, kNoEtcd, kNoEtcd, kEtcd3516, kEtcd3536, kEtcd3536, kEtcd371});
   // This release differs from the next one only if it has authentication.
   settings.auth = settings.etcd_release == kEtcd3516 ? 1 : settings.auth;
   settings.remote_watch_delay_us = random.Chance(1, 2) ? random.Between(1, 250'000) : 0;
@@ -305,9 +325,11 @@ void DrawStandby(Random random, Draft& plan) {
     settings.history_age_us = 0;
     settings.history_bytes = Settings().history_bytes;
     settings.history_revisions_max = 0;
-    std::erase_if(plan.operations, [](const PlannedOperation& each) {
+    const bool keeps_generated_calls = random.Child(8).Chance(1, 4);  // they compact too
+    std::erase_if(plan.operations, [&](const PlannedOperation& each) {
       return each.cluster == 2 &&
-             (each.action == ClientAction::kCompact || each.action == ClientAction::kAuthAdmin);
+             (each.action == ClientAction::kCompact || each.action == ClientAction::kAuthAdmin ||
+              (each.action == ClientAction::kEtcdKv && !keeps_generated_calls));
     });
   }
   if (Random late = random.Child(4);
@@ -318,7 +340,9 @@ void DrawStandby(Random random, Draft& plan) {
     AddLines(3, DeployedSettings(1, 1), random.Child(3), plan);
   }
   AddStandbyAccidents(random.Child(5), plan);
-  if (random.Child(6).Chance(HasFault(plan, FaultKind::kStandbyReplay) ? 2 : 1, 3)) {
+  const bool has_late_step =
+      HasFault(plan, FaultKind::kStandbyReplay) || HasFault(plan, FaultKind::kReplaceCluster);
+  if (random.Child(6).Chance(has_late_step ? 2 : 1, 3)) {
     SpareEarlierSteps(random.Child(7), plan);
   }
 }

@@ -53,6 +53,46 @@ void UseGuardedLease(User& user, ApiClient& client) {
   }
 }
 
+// Takes one of its roles from a user, or one permission from that role, in any of the ways that the API has.
+void ReducePermissions(User& user, ApiClient& root, const std::string& name) {
+  const ModelAuth auth = user.world.judge.reference().auth();
+  std::vector<std::pair<std::string, kv::Permission>> granted;
+  for (const auto& [role, permissions] : auth.roles) {
+    if (auth.users.contains(name) && auth.users.at(name).roles.contains(role)) {
+      for (const kv::Permission& permission : permissions) {
+        granted.emplace_back(role, permission);
+      }
+    }
+  }
+  if (granted.empty()) {
+    return;
+  }
+  const auto& [role, permission] = granted[user.random.Below(granted.size())];
+  if (user.OneIn(4)) {
+    pb::AuthUserRevokeRoleRequest request;
+    request.set_name(name);
+    request.set_role(role);
+    root.Call<pb::AuthUserRevokeRoleResponse>(methods::kUserRevokeRole.path, request);
+  } else if (user.OneIn(6)) {
+    pb::AuthRoleDeleteRequest request;
+    request.set_role(role);
+    root.Call<pb::AuthRoleDeleteResponse>(methods::kRoleDelete.path, request);
+  } else if (user.OneIn(3)) {
+    pb::AuthRoleRevokePermissionRequest request;
+    request.set_role(role);
+    request.set_key(permission.key);
+    request.set_range_end(permission.end);
+    root.Call<pb::AuthRoleRevokePermissionResponse>(methods::kRoleRevokePermission.path, request);
+  } else {
+    pb::AuthRoleGrantPermissionRequest request;
+    request.set_name(role);
+    request.mutable_perm()->set_key(permission.key);
+    request.mutable_perm()->set_range_end(permission.end);
+    request.mutable_perm()->set_permtype(authpb::Permission::WRITE);
+    root.Call<pb::AuthRoleGrantPermissionResponse>(methods::kRoleGrantPermission.path, request);
+  }
+}
+
 // A watch must not deliver a change that was made after its permission was revoked.
 void WatchGuardedKeys(User& user, ApiClient& client) {
   kv::KeyRange keys{user.DrawKey()};
@@ -86,10 +126,7 @@ void WatchGuardedKeys(User& user, ApiClient& client) {
   });
   ApiClient root(user);
   if (user.OneIn(2) && owner.proof != Proof::kToken) {  // a token's name is its digest
-    pb::AuthUserRevokeRoleRequest revoke;
-    revoke.set_name(owner.name);
-    revoke.set_role(DrawRoleName(user));
-    root.Call<pb::AuthUserRevokeRoleResponse>(methods::kUserRevokeRole.path, revoke);
+    ReducePermissions(user, root, owner.name);
   }
   pb::PutRequest put;
   put.set_key(keys.key);

@@ -38,6 +38,21 @@ bool HaveSamePermissions(const ModelAuth& one, const ModelAuth& other) {
          std::ranges::equal(one.users, other.users, {}, terms, terms);
 }
 
+// A restored source may have reused the revisions before `revision`. A standby must notice that instead of copying on.
+void CheckContinuesSameHistory(Revision revision, const Cluster& standby, const Cluster& source) {
+  const Revision previous = revision.Previous();
+  const auto ours = MeaningOf(previous, standby);
+  // The comparison of a single put is certain to show the difference.
+  if (ours.size() == 1 && ours.begin()->second.has_value() &&
+      previous >= ModelOf(source).store().compacted() &&
+      MeaningOf(previous, source)[ours.begin()->first] != ours.begin()->second) {
+    throw Violation("one-history",
+                    Sentence("the standby has copied revision ", revision, " of cluster ",
+                             source.number(), ", which has another revision ", previous),
+                    {RevisionEvidence(revision)});
+  }
+}
+
 // A replay must not publish what needs credentials where it was written, nor give it to other users.
 void CheckStaysProtected(Revision revision, const Reference& from, const Reference& to) {
   for (auto state = from.auth_history().rbegin(); state != from.auth_history().rend(); ++state) {
@@ -184,6 +199,8 @@ void Lineage::CheckRevision(Member& member, Revision revision, Index index) {
       if (has_closed_ports(cluster) && mode == ClusterMode::kActive) {
         member.cluster->probes().Count(Probe::kRevisionReplayed);
         CheckStaysProtected(revision, ModelOf(*other.cluster), ModelOf(cluster));
+      } else if (mode == ClusterMode::kFollowing && other.may_reuse_revisions) {
+        CheckContinuesSameHistory(revision, cluster, *other.cluster);
       }
       return;
     }
@@ -275,10 +292,10 @@ void Lineage::CheckModeChange(Member& member, Index index) {
   } else if (mode == ClusterMode::kActive && model.RevisionAt(index) != revision) {
     const auto is_forced = is_forced_.find(cluster.number());
     if (const char* const wrong =
-            is_forced == is_forced_.end()     ? "nobody has promoted it, or its source responds"
+            is_forced == is_forced_.end()     ? "it was not promoted, or its source responds"
             : before == ClusterMode::kSeeding ? "it has only part of a snapshot"
             : before == ClusterMode::kFenced && !is_forced->second
-                ? "it was fenced, and nobody has forced that"
+                ? "it was fenced, and the promotion was not forced"
                 : nullptr) {
       throw Violation(
           "one-writer",

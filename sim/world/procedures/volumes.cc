@@ -453,12 +453,12 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
     } else if (!LeavesQuorum(lost)) {
       CheckResumesWithoutSurvivors(lost);
     }
-    CheckRejectedNodesStayDown(lost);
+    CheckRejectedNodesStayDown(lost, /*may_have_bootstrapped=*/may_serve);
     return false;
   }
 
   // Nodes that were rejected during their bootstrap do not finish it when their supervisor restarts them.
-  void CheckRejectedNodesStayDown(const Subset& lost) {
+  void CheckRejectedNodesStayDown(const Subset& lost, bool may_have_bootstrapped) {
     const auto was_rejected = [this](std::size_t i) {
       return WasExpelled(Node(i)) && Node(i).disk().Exists(kVolumeState);
     };
@@ -466,6 +466,12 @@ class VolumeProcedure : private VolumeScenario, public Administrator {
       Note("stop the others");
       Kill(AllBut(lost));
       Observe(lost, /*may_bootstrap=*/false);
+      for (const std::size_t i : lost) {
+        if (!may_have_bootstrapped && Node(i).running()) {
+          Fail(kOneClusterServes, "machine ", i + 1,
+               " has resumed a bootstrap that its cluster had rejected");
+        }
+      }
     }
   }
 
