@@ -299,8 +299,9 @@ void ApiClient::CheckUnexplained(const CallStart& start, const net::CallStatus& 
     const bool may_check = AnySince({}, [](const ModelAuth& auth) { return auth.is_enabled; }) ||
                            start.member.value > InitialMemberCount(user_.settings()) ||
                            user_.node(start.member).id() != start.member;
-    user_.Require(!verdict.is_local || may_check || error == ApiError::kTransport, "health-report",
-                  start, "it needs no other member, but responds \"" + status.text + "\" to",
+    const bool is_down = error == ApiError::kTransport || error == ApiError::kStopped;
+    user_.Require(!verdict.is_local || may_check || is_down, "health-report", start,
+                  "it needs no other member, but responds \"" + status.text + "\" to",
                   call.request);
     if (error != ApiError::kTransport || !call.method.ends_with("/Defragment") ||
         !user_.Met(Cause::kPinnedData, start)) {
