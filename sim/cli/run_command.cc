@@ -88,6 +88,14 @@ std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
     return "not checked: the cluster that accepts writes at the end has no late operation, or no "
            "quorum";
   }
+  const auto is_late_in_first = [begin](const PlannedOperation& each) {
+    return each.cluster == 1 && each.at >= begin;
+  };
+  if (probes.Of(Probe::kLivenessPhaseBegan) == 0 &&
+      std::ranges::none_of(plan.operations, is_late_in_first)) {
+    return "not checked: cluster 1 has no late operation, and a deployed or restored cluster "
+           "runs none";
+  }
   const bool has_lasting =
       std::ranges::any_of(plan.faults, [](const Fault& fault) { return fault.lasts == kForever; });
   return probes.Of(Probe::kLivenessPhaseBegan) == 0 ? "not checked: no quorum was left"
@@ -98,7 +106,7 @@ std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
 }
 
 // Names the lines of a procedure that had no effect, which a clean verdict would hide.
-void PrintUnusedLines(const Plan& plan, const FaultCounts& begun) {
+void PrintUnusedLines(const Plan& plan, const FaultCounts& begun, const ProbeCounts& probes) {
   std::set<std::uint16_t> absent;
   std::map<FaultKind, std::uint64_t> steps;
   for (const PlannedOperation& operation : plan.operations) {
@@ -122,6 +130,10 @@ void PrintUnusedLines(const Plan& plan, const FaultCounts& begun) {
       absl::PrintF("warning     %d of %d %s never began\n", planned - count, planned,
                    RowOf(kind).name);
     }
+  }
+  if (begun.at(static_cast<std::size_t>(FaultKind::kStandbyFollow)) > 0 &&
+      probes.Of(Probe::kStandbySeeding) == 0) {
+    absl::PrintF("warning     no standby-follow succeeded; --trace shows the responses\n");
   }
 }
 
@@ -364,7 +376,7 @@ int Run(const RunCommand& command, const std::string& program) {
   if (has_application && result.application.revisions == 0) {
     absl::PrintF("warning     %s\n", kNothingChanged);
   }
-  PrintUnusedLines(plan, result.faults);
+  PrintUnusedLines(plan, result.faults, result.probes);
   absl::PrintF("verdict     clean\n");
   return kExitClean;
 }
@@ -434,6 +446,7 @@ int ShrinkAndReport(const ShrinkCommand& command, const std::string& program) {
                  to_repeat);
   } else {
     std::fputs(text.c_str(), stdout);
+    std::fflush(stdout);
     absl::FPrintF(stderr, "breaks: %s\n%s\n", result->failure.property, Describe(*result));
   }
   if (!result->finished) {

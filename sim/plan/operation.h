@@ -68,6 +68,14 @@ enum class ClientAction : std::uint8_t {
   kAuthTenant,
 };
 
+// The other scripts assume that their cluster is the only one, or that it never refuses them for long.
+constexpr bool SuitsSeveralClusters(ClientAction action) {
+  using enum ClientAction;
+  return action <= kManyPuts || action == kEtcdKv || action == kEtcdScan || action == kEtcdWatch ||
+         action == kEtcdLease || action == kInspect || action == kLibraryWrite ||
+         action == kLibraryPages || action == kRevokeAny || action == kDeleteAny;
+}
+
 // A busy client queues the operation.
 struct PlannedOperation {
   SimTime at;

@@ -116,6 +116,24 @@ def test_run_warns_of_steps_that_never_began(sim, plan):
     assert 'no line creates cluster 2' in output and '1 of 1 standby-follow never began' in output
 
 
+STANDBY = 'lockstep-plan 1\nset node_tasks 1\nat 0 start-cluster cluster=2\n'
+
+
+def test_run_warns_if_no_standby_has_followed(sim, plan):
+    for cluster, warns in ((1, True), (2, False)):
+        Path(plan).write_text(f'{STANDBY}op 1 client=0 put keys=1\nat 3 standby-follow cluster={cluster} for=5\n')
+        assert ('no standby-follow succeeded' in sim('run', '--plan', plan)) == warns
+
+
+def test_run_names_the_mistake_in_a_plan_with_several_clusters(sim, plan):
+    for text, cause in ((STANDBY + 'op 1 client=0 etcd-lock keys=0\n', 'not available in a plan with a standby'),
+                        ('lockstep-plan 1\nat 0 deploy cluster=2\nop 4 client=0 alarm keys=0 cluster=2\n', 'that deploy'),
+                        (STANDBY + 'at 1 replace-cluster to=2\n', 'from 3 on'),
+                        (STANDBY + 'at 1 standby-follow cluster=2 for=5s\n', 'seconds without a unit')):
+        Path(plan).write_text(text)
+        assert cause in sim('run', '--plan', plan, code=2)
+
+
 def test_malformed_count_gets_a_short_error(sim):
     output = sim('hunt', '--seeds', '1,000', code=2)
     assert "--seeds: expected a positive number, not '1,000'" in output

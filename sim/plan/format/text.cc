@@ -324,8 +324,10 @@ std::string ValidateClusters(const Plan& plan, const Fault& fault) {
     return "a plan with several clusters has no application, upgrade, saturated phase, or bounds "
            "of sessions and replies";
   }
-  if (fault.to == 1 || fault.to == fault.cluster ||
-      (fault.kind == FaultKind::kReplaceCluster && fault.to == 0)) {
+  if (fault.kind == FaultKind::kReplaceCluster && fault.to < 3) {
+    return "to= must name a restored cluster, from 3 on";
+  }
+  if (fault.to == 1 || fault.to == fault.cluster) {
     return "to= must name another cluster, from 2 on";
   }
   if (row.step == FaultRow::Step::kOfVolumes) {
@@ -505,6 +507,13 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
   }
   if (operation.cluster != 1 && plan.settings.application != nullptr) {
     return "an application has only cluster 1";
+  }
+  const bool is_deployed = operation.cluster != 1 && IsDeployed(plan, operation.cluster);
+  if ((is_deployed || HasFault(plan, FaultKind::kStartCluster)) &&
+      !SuitsSeveralClusters(operation.action) &&
+      (is_deployed || operation.action != ClientAction::kAuthAdmin)) {
+    return is_deployed ? "it is not available in a cluster that deploy, restore or recover creates"
+                       : "it is not available in a plan with a standby";
   }
   if (operation.action == ClientAction::kApplication &&
       !DefinesAction(plan.settings.application, operation.name)) {

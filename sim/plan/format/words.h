@@ -39,6 +39,9 @@ Number ReadNumber(const std::string& text) {
 
 // Parses seconds with up to six decimals.
 inline Duration ReadDuration(const std::string& text) {
+  if (text.find_first_not_of("0123456789.") != std::string::npos) {
+    throw BadLine{"\"" + text + "\" is not a time: write seconds without a unit, such as 1.5"};
+  }
   const std::size_t point = std::min(text.find('.'), text.size());
   const std::string decimals = text.substr(std::min(point + 1, text.size()));
   if (decimals.size() > 6) {

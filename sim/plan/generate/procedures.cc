@@ -16,14 +16,6 @@ namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
 
-// The other scripts assume that their cluster is the only one, or that it never refuses them for long.
-bool SuitsSeveralClusters(ClientAction action) {
-  using enum ClientAction;
-  return action <= kManyPuts || action == kEtcdKv || action == kEtcdScan || action == kEtcdWatch ||
-         action == kEtcdLease || action == kInspect || action == kLibraryWrite ||
-         action == kLibraryPages || action == kRevokeAny || action == kDeleteAny;
-}
-
 // Adds the faults and operations of one cluster, which has `settings`.
 void AddLines(std::uint16_t cluster, const Settings& settings, Random random, Draft& plan) {
   Draft own;

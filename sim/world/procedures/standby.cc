@@ -241,6 +241,10 @@ void StandbyProcedure::SaveSnapshot(std::size_t site, Duration timeout) {
   while (const std::optional<std::string> response = stream->Read(deadline)) {
     file += ParseAs<pb::SnapshotResponse>(*response).blob();
   }
+  admin_.Note("Snapshot at cluster ", ClusterAt(site).number(), " returns ",
+              !stream->status()        ? "no result in time"
+              : stream->status()->ok() ? absl::StrCat(file.size(), " bytes")
+                                       : stream->status()->text);
   if (!stream->status() || !stream->status()->ok() || lineage_.may_have_diverged()) {
     return;
   }

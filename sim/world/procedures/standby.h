@@ -71,6 +71,7 @@ class StandbyProcedure {
   void Complete();
   void CheckRefusals(std::size_t site);
   void RepeatLastLink();
+  void Retire(std::size_t site);
   // Switches over to a new cluster, and back.
   void VisitThirdCluster(std::size_t writer);
   // Takes the manual's next step. Returns true if none is left.

@@ -151,12 +151,19 @@ void StandbyProcedure::Complete() {
   Require("the temporary files must be removed", [this] {
     return !KeepsTemporaryFile(ClusterAt(0)) && !KeepsTemporaryFile(ClusterAt(1));
   });
+  Retire(writer);
+  // A cluster that has taken over is no longer linked once its predecessor is replaced.
+  if (writer == 0 && sites_[1].closures == 0 && Lineage::IsWritable(ClusterAt(1))) {
+    Retire(1);
+  }
+}
+
+void StandbyProcedure::Retire(std::size_t site) {
   v1::RetireRequest retire;
   retire.set_force(true);
   Require("`retire` must succeed", [&] {
-    const Status status = Command(writer, "Status", v1::StandbyStatusRequest());
-    return status.ok() &&
-           (status->predecessors().empty() || Command(writer, "Retire", retire).ok());
+    const Status status = Command(site, "Status", v1::StandbyStatusRequest());
+    return status.ok() && (status->predecessors().empty() || Command(site, "Retire", retire).ok());
   });
 }
 
@@ -194,7 +201,8 @@ void StandbyProcedure::RepeatLastLink() {
   }
   const std::size_t site = last_link_->cluster - 1U;
   const bool is_fenced = ModelAt(site).mode() == kv::ClusterMode::kFenced;
-  const bool is_empty = !lineage_.is_linked() && !ClusterAt(site).is_open();
+  const bool is_empty =
+      !lineage_.is_linked() && !ClusterAt(site).is_open() && sites_.at(site).closures == 0;
   const bool is_allowed =
       last_link_->kind == FaultKind::kStandbyReplay
           ? sites_[0].closures > 0 && lineage_.is_linked() && Lineage::IsWritable(ClusterAt(1)) &&
