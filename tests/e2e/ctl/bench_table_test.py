@@ -73,12 +73,28 @@ def test_headline_includes_the_round_that_compacts():
     assert script['summary'](script['RATE'], script['ROWS']['kubernetes'], rounds) == pytest.approx(2500 / 50)
 
 
-def test_plot_is_an_svg_of_both_stores(compare, tmp_path):
+@pytest.fixture
+def plot(compare, programs, tmp_path):
+    """Plots real measurements in which both stores achieve 100 requests a second, however busy the machine is."""
     require('gnuplot')
-    # On a busy machine, a store may not keep up with the lowest default rate, and the plot would be empty.
-    compare('plot', '--rates', 50, 100, 200, 500, 1000, '--svg', tmp_path / 'plot.svg')
+    bench = tmp_path / 'lockstep-bench'
+    bench.write_text(f'#!/bin/sh\n"{programs}/lockstep-bench" "$@" |\n'
+                     'sed -E \'s/"ops_per_s": ?[0-9.]+/"ops_per_s":100/\'\n')
+    bench.chmod(0o755)
+    return lambda *rates, **options: compare(
+        'plot', '--programs', tmp_path, '--svg', tmp_path / 'plot.svg', '--rates', *rates, **options)
+
+
+def test_plot_is_an_svg_of_both_stores(plot, tmp_path):
+    assert 'no valid points' not in plot(100, 200).stderr
     text = ''.join(ElementTree.parse(tmp_path / 'plot.svg').getroot().itertext())
     assert 'Lockstep p50' in text and 'etcd p50' in text
+
+
+def test_earlier_plot_is_kept_if_no_load_is_sustained(plot, tmp_path):
+    (tmp_path / 'plot.svg').write_text('earlier')
+    assert 'try lower --rates' in plot(200, code=1).stderr
+    assert (tmp_path / 'plot.svg').read_text() == 'earlier'
 
 
 def test_failed_row_does_not_stop_the_next(compare):
