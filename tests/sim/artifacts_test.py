@@ -85,7 +85,7 @@ def test_report_replaces_an_earlier_one_only_when_the_run_ends(sim, plan, build_
     page.write_text(earlier)
     with subprocess.Popen([build_dir / 'sim/lockstep-sim', 'run', '--plan', plan, '--html', page, '--stop-at', '100'],
                           stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
-        assert process.stderr.readline().startswith('stopped at event 100')
+        assert process.stderr and process.stderr.readline().startswith('stopped at event 100')
         process.kill()
     assert page.read_text() == earlier
     sim('run', '--plan', plan, '--html', page)
@@ -127,7 +127,8 @@ def test_run_warns_if_no_standby_has_followed(sim, plan):
 
 def test_run_names_the_mistake_in_a_plan_with_several_clusters(sim, plan):
     for text, cause in ((STANDBY + 'op 1 client=0 etcd-lock keys=0\n', 'not available in a plan with a standby'),
-                        ('lockstep-plan 1\nat 0 deploy cluster=2\nop 4 client=0 alarm keys=0 cluster=2\n', 'that deploy'),
+                        ('lockstep-plan 1\nat 0 deploy cluster=2\nop 4 client=0 alarm keys=0 cluster=2\n',
+                         'that deploy'),
                         (STANDBY + 'at 1 replace-cluster to=2\n', 'from 3 on'),
                         (STANDBY + 'at 1 standby-follow cluster=2 for=5s\n', 'seconds without a unit')):
         Path(plan).write_text(text)
