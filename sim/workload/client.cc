@@ -487,8 +487,13 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
 void Clients::CheckProgress(const Client& client, const Task& task,
                             const net::Error* failed) const {
   const Duration timeout = Microseconds(settings().election_timeout_us);
+  // A new leader may wait for the renewal table of a member that is down.
+  const bool may_await_table =
+      task.operation != nullptr && task.operation->action == ClientAction::kRenewLease &&
+      world_.causes.TouchedAny(Cause::kNewLeader, task.begun) &&
+      world_.liveness.targets().size() < world_.judge.committed_membership().members.size();
   // In most plans the bound is below a heartbeat interval, so that a wait for any timer is detected.
-  const Duration bound = world_.causes.TouchedAny(Cause::kOverload, task.begun)
+  const Duration bound = may_await_table || world_.causes.TouchedAny(Cause::kOverload, task.begun)
                              ? timeout * 2
                              : std::max(timeout / 5, Network::kPerfectDelayMax * 40);
   if (!world_.liveness.Covers(task.begun) || (failed == nullptr && now() <= task.begun + bound)) {

@@ -269,6 +269,10 @@ void Cluster::Finish() {
   for (const SimTime since = now(); MajorityIsLeft() && !(AddressesAreListed(*this, since) &&
                                                           backups_.AreCurrent(*this, since));) {
     RunUntil(now() + Milliseconds(100));
+    // A backup can find corruption, and the operator then replaces that member.
+    if (!operators_.idle()) {
+      CatchUp();
+    }
   }
   if (!MajorityIsLeft()) {
     // The cluster cannot recover, but the remaining nodes must still be safe.

@@ -3,14 +3,28 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
+#include "core/kv/command/command_view.h"
 #include "core/kv/machine/machine.h"
 #include "sim/base/fail.h"
 #include "sim/check/model/majorities.h"
 
 namespace lockstep::sim {
+namespace {
+
+bool IsAuthEnable(const raft::Entry& entry) {
+  kv::CommandView command;
+  if (entry.kind != raft::EntryKind::kCommand || !kv::ReadCommand(entry.payload.view(), command)) {
+    return false;
+  }
+  const auto* const change = std::get_if<kv::AuthChange>(&command);
+  return change != nullptr && change->action == kv::AuthChange::Action::kEnable;
+}
+
+}  // namespace
 
 Judge::Judge(std::size_t nodes, ProbeCounts& probes)
     : nodes_(nodes), election_safety_(nodes), probes_(probes), clocks_(nodes) {
@@ -50,6 +64,8 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
   if (!node.is_altered) {
     digests_.Applied(id, node.state);
   }
+  node.started_with_auth_enable =
+      node.started_with_auth_enable || std::ranges::any_of(stored.log.entries, IsAuthEnable);
   node.memory = node.durable;
   node.applied = node.state.applied_index;
   node.view.reset();

@@ -64,6 +64,8 @@ class Judge {
   Index HighestApplied(NodeId node) const {
     return node == NodeId() ? Index() : At(node).highest_applied;
   }
+  // Whether `node` has ever started with a log that has an AuthEnable entry, committed or not.
+  bool StartedWithAuthEnable(NodeId node) const { return At(node).started_with_auth_enable; }
   // Whether somebody ever used the id of a node without being it.
   bool WasAnother() const { return was_another_; }
   // Whether what `node` durably holds tells it which files are those of `other`, a member; or it
@@ -172,6 +174,7 @@ class Judge {
     bool has_been_voter = false;  // in a configuration that somebody has written
     bool is_altered = false;
     bool was_altered = false;
+    bool started_with_auth_enable = false;
     std::optional<raft::View> view;  // after the last input; empty if there was none
     Index applied;
     Index highest_applied;            // of all its processes

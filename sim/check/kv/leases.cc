@@ -290,6 +290,9 @@ class LatenessChecker : public Checker {
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     if (HasEvent(effects, raft::Event::Kind::kBecameLeader)) {
       Elected(node);
+      // Its clock may be slow.
+      context_.causes.Record(Cause::kNewLeader,
+                             node.now() + node.config().raft.election_timeout * 5 / 4);
     }
     if (!effects.write || RaftOf(node).role() != Role::kLeader ||
         overdue_since_ == SimTime::Never()) {

@@ -115,14 +115,10 @@ bool QuorumLacksSpace(const raft::Node& leader) {
          !LacksMajority(membership, has_space).empty();
 }
 
-std::uint64_t UncommittedBytes(const SimNode& node) {
-  const raft::Log& log = RaftOf(node).log();
-  std::uint64_t bytes = 0;
-  for (Index index = std::max(node.driver().commit_before(), log.base().index).Next();
-       index <= log.last_index(); index = index.Next()) {
-    bytes += log.At(index).payload.size();
-  }
-  return bytes;
+// Whether commands may have to wait until earlier entries are committed or applied.
+bool HasUnfinishedEntries(const SimNode& node) {
+  return std::min(node.driver().commit_before(), node.replica().machine().applied_index()) <
+         RaftOf(node).log().last_index();
 }
 
 // Every refusal has a reason that held at some step while the request waited, and a request beyond the node's limits is
@@ -186,7 +182,7 @@ class RefusalChecker : public Checker {
             ? true  // checked at the forwarding member
         : reason == Reason::kHistoryLimit
             ? AddsData(command.value()) && HasHadLimit(credentials, kv::Limit::kBytes)
-        : reason == Reason::kOverloaded ? (HasHadBacklog(node) || arrival.uncommitted_bytes > 0) &&
+        : reason == Reason::kOverloaded ? (HasHadBacklog(node) || arrival.has_unfinished_entries) &&
                                               HoldsTooMuch(node, message.to, bytes)
                                         : LeaderHasReason(command.value(), reason, arrival);
     if (!is_justified) {
@@ -277,7 +273,7 @@ class RefusalChecker : public Checker {
   struct Arrival {
     std::uint64_t step = 0;
     std::uint32_t version = 0;  // the applied cluster version
-    std::uint64_t uncommitted_bytes = 0;
+    bool has_unfinished_entries = false;
   };
   struct Pending {
     Request request;
@@ -307,7 +303,7 @@ class RefusalChecker : public Checker {
   };
 
   Arrival ArrivalAt(const SimNode& node) const {
-    return {state_.step + 1, node.replica().machine().rules(), UncommittedBytes(node)};
+    return {state_.step + 1, node.replica().machine().rules(), HasUnfinishedEntries(node)};
   }
 
   void Observe(const SimNode& node) {

@@ -180,6 +180,7 @@ class LostKeepAliveChecker : public Checker {
     sent_.clear();
   }
   void ClockChanged(const SimNode&) override { sent_.clear(); }
+  void Resumed(const SimNode&) override { sent_.clear(); }
   void LossReported(const SimNode&, NodeId) override { sent_.clear(); }
   void ConnectionRefused(const SimNode&, NodeId) override { sent_.clear(); }
 

@@ -295,10 +295,11 @@ void ApiClient::CheckUnexplained(const CallStart& start, const net::CallStatus& 
   const ApiError error = call.errors.front();
   if (IsUnavailable(error) || error == ApiError::kNoSpace) {
     // To check a permission, a member may need a leader. One that has joined cannot know that authentication is
-    // disabled until it has applied the entry that added it.
+    // disabled until it has applied the entry that added it, nor can one that restarts with an AuthEnable entry.
     const bool may_check = AnySince({}, [](const ModelAuth& auth) { return auth.is_enabled; }) ||
                            start.member.value > InitialMemberCount(user_.settings()) ||
-                           user_.node(start.member).id() != start.member;
+                           user_.node(start.member).id() != start.member ||
+                           user_.world.judge.StartedWithAuthEnable(start.member);
     const bool is_down = error == ApiError::kTransport || error == ApiError::kStopped;
     user_.Require(!verdict.is_local || may_check || is_down, "health-report", start,
                   "it needs no other member, but responds \"" + status.text + "\" to",
