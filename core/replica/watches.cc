@@ -355,7 +355,10 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
   // An event takes at most eight times its counted size.
   stream.memory.Resize(std::min(stream.memory.bytes() - std::min(stream.memory.bytes(), bytes),
                                 8 * stream.unread_bytes));
-  if (stream.unread_bytes < (ledger_.has_limit() ? 1 : limits_.unread_bytes_max)) {
+  // A port resets only a stream whose large response is unread, so later responses must not keep its ticket.
+  stream.ticketed_bytes -= std::min(bytes, stream.ticketed_bytes);
+  if (stream.ticketed_bytes == 0 ||
+      (!ledger_.has_limit() && stream.unread_bytes < limits_.unread_bytes_max)) {
     ReleaseTickets(stream);
   }
   if (!IsFull(stream)) {
@@ -783,6 +786,7 @@ kv::Task<> Watches::CatchUp(Watch& watch, const kv::Machine& machine, Job& job) 
     Send(*watch.stream, WatchEvents{watch.id, sent_up_to, std::move(batch.events)}, batch.payload);
     if (watch.ticket != RequestId()) {
       responses_.back().is_large = true;
+      watch.stream->ticketed_bytes = watch.stream->unread_bytes;
       watch.stream->tickets.push_back(std::exchange(watch.ticket, {}));
     }
   }

@@ -102,8 +102,9 @@ class Watches {
     WatchStreamId id;
     std::map<WatchId, Watch*> watches;
     WatchId next_id = 0;
-    MemoryHold memory;                    // of the unread events that have no ticket
-    std::vector<RequestId> tickets;       // of the others
+    MemoryHold memory;                 // of the unread events that have no ticket
+    std::vector<RequestId> tickets;    // of the others
+    std::uint64_t ticketed_bytes = 0;  // unread, up to the end of the last response with a ticket
     std::uint64_t progress_requests = 0;  // deferred until the fan-out ends
     std::uint64_t unread_bytes = 0;       // sent, but not yet delivered
     std::vector<std::uint64_t> waiting;   // unsynced watches that wait for capacity

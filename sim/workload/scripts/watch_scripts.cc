@@ -216,9 +216,19 @@ class WatchStream {
                       (each.second.is_compacted || EventsDue(each.second, committed).empty());
              });
     };
+    // Other unread streams may each delay it until they are reset. Progress notifications do not extend this time.
+    const Duration patience = user_.election_timeout() * 100;
+    Instant until = user_.process.Now() + patience;
     for (pb::WatchResponse response;
          !is_complete() && User::Read(*stream_, user_.Deadline(), &response);) {
       Check(response);
+      if (!response.events().empty() || response.created() || response.canceled()) {
+        until = user_.process.Now() + patience;
+      } else if (user_.process.Now() > until) {
+        user_.Require(!user_.world.causes.IsFaultFree(patience / 2, user_.world.scheduler.now()),
+                      "progress", start_, "a stream lacks events, and gets only", response);
+        break;
+      }
     }
     user_.Require(is_complete() || stream_->status().has_value() || !user_.MustProgress(checked_),
                   "progress", start_, "a stream lacks events or responses, with the watch",

@@ -114,6 +114,28 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   EXPECT_FALSE(watches.has_starved_watch());
 }
 
+TEST(WatchesTest, StreamThatPausesAfterItsLargeResponseDelaysNoOther) {
+  WatchedMachine w;
+  w.Put("large", std::string(5000, 'v'));
+  Watches watches(Seconds(600),
+                  {.unread_bytes_max = 1000, .large_bytes = 1000, .large_bytes_max = 4000}, {},
+                  &w.loads, &w.ledger);
+  std::uint64_t first_bytes = 0;
+  for (std::uint64_t stream = 1; stream <= 3; ++stream) {
+    watches.Request({stream}, CreateWatch{.keys = {"large"}, .start = {1}}, w.machine, w.now);
+    for (const WatchResponse& response : watches.TakeResponses()) {
+      first_bytes += stream == 1 ? response.bytes : 0;
+    }
+  }
+  for (int i = 0; i < 100; ++i) {
+    watches.Request({1}, CreateWatch{.keys = {"other"}}, w.machine, w.now);
+  }
+  watches.Taken({1}, first_bytes - 1);
+  EXPECT_TRUE(watches.has_starved_watch());
+  watches.Taken({1}, 1);
+  EXPECT_FALSE(watches.has_starved_watch());
+}
+
 TEST(WatchesTest, PausedStreamsHoldLittleAndLoseNothing) {
   constexpr std::uint64_t kStreams = 100;
   WatchedMachine w;
