@@ -206,10 +206,16 @@ bool IsClaimedBy(AddressMatcher& matcher, const Status& own, const v1::StatusRes
   const raft::Member* const self = membership.Find(own.id);
   const v1::Member* const at_own =
       self != nullptr ? MemberAt(matcher, other, self->peer_address) : nullptr;
+  // A node of a third cluster may have used the same node ID.
+  const auto has_conflicted = [&](std::uint64_t id) {
+    const auto met = own.strangers.find(NodeId{id});
+    return met != own.strangers.end() &&
+           (met->second.origin == Origin() || met->second.origin == Origin{other.origin()});
+  };
   // A follower sends nothing that could conflict, so one that was added since is judged by its leader.
   const bool was_added_since = NodeId{other.node_id()} >= membership.next_id;
-  const bool is_outdated = own.strangers.contains(NodeId{other.node_id()}) ||
-                           (was_added_since && own.strangers.contains(NodeId{other.leader_id()})) ||
+  const bool is_outdated = has_conflicted(other.node_id()) ||
+                           (was_added_since && has_conflicted(other.leader_id())) ||
                            (at_own != nullptr && at_own->node_id() > own.id.value);
   const bool is_other_cluster = ClusterId{other.cluster_id()} == own.cluster &&
                                 membership.origin != Origin() && other.origin() != 0 &&
@@ -256,10 +262,11 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
       matcher.IsSame(self->peer_address, configured.ToString())) {
     return std::nullopt;
   }
-  // Without an address of its own, a node advertises the listed one.
-  const std::string own =
-      (IsDialable(configured) && !settings.etcd ? configured : settings.advertised_peer_address())
-          .ToString();
+  // Without an address of its own, a node advertises the listed one. SetAdvertised() may have failed to read it.
+  const std::string own = IsDialable(configured) && !settings.etcd ? configured.ToString()
+                          : settings.bootstraps() && !settings.advertise_peer
+                              ? self->peer_address
+                              : settings.advertised_peer_address().ToString();
   const bool is_new_address =
       own != known->last_run.peer_address && !matcher.IsSame(own, self->peer_address);
   if (const std::string doubt = is_new_address ? WhyNoMove(files, settings, *known) : "";
