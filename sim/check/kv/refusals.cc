@@ -182,8 +182,7 @@ class RefusalChecker : public Checker {
             ? true  // checked at the forwarding member
         : reason == Reason::kHistoryLimit
             ? AddsData(command.value()) && HasHadLimit(credentials, kv::Limit::kBytes)
-        : reason == Reason::kOverloaded ? (HasHadBacklog(node) || arrival.has_unfinished_entries) &&
-                                              HoldsTooMuch(node, message.to, bytes)
+        : reason == Reason::kOverloaded ? HoldsTooMuch(node, message.to, bytes, arrival)
                                         : LeaderHasReason(command.value(), reason, arrival);
     if (!is_justified) {
       Fail("refusal-reason", node, "refused a command of node ", message.to, " with \"",
@@ -323,15 +322,19 @@ class RefusalChecker : public Checker {
   }
 
   // Whether the sender has another command waiting, and all with `refused` take more memory than the leader allows.
-  bool HoldsTooMuch(const SimNode& node, NodeId sender, const Bytes& refused) const {
+  // One of them must have had a reason to wait.
+  bool HoldsTooMuch(const SimNode& node, NodeId sender, const Bytes& refused,
+                    const Arrival& arrival) const {
     constexpr std::uint64_t kOverhead = sizeof(NodeId) + sizeof(raft::Forward);
     std::uint64_t bytes = kOverhead + refused.size();
     bool has_another = false;
+    bool may_wait = HasHadBacklog(node) || arrival.has_unfinished_entries;
     for (const auto& [id, waiting] : state_.forwards) {
       bytes += kOverhead + waiting.first.size();
       has_another |= id.first == sender;
+      may_wait |= waiting.second.has_unfinished_entries;
     }
-    return has_another && bytes > node.config().raft.uncommitted_bytes_max;
+    return has_another && may_wait && bytes > node.config().raft.uncommitted_bytes_max;
   }
 
   // A member may be in any committed state.

@@ -95,11 +95,12 @@ class WaitChecker : public Checker {
     Note(WaitReason::kResponseMemory, has_served ||
                                           node.IsTouchedBy(Cause::kUnreadResponse, timeout) ||
                                           (port != nullptr && port->open_calls() > waiting.size()));
-    // A request that has started keeps its share while it waits for that memory.
-    const bool is_share_taken =
-        has_served || std::ranges::any_of(state_.in_flight, [&](RequestId id) {
-          return waiting.at(id) == WaitReason::kResponseMemory;
-        });
+    // A request that has started keeps its share while it waits for that memory, or for the member to be ready.
+    bool is_share_taken = has_served || std::ranges::any_of(state_.in_flight, [&](RequestId id) {
+                            return waiting.at(id) == WaitReason::kResponseMemory;
+                          });
+    node.replica().VisitPending(
+        [&](RequestId id, RequestPhase) { is_share_taken |= state_.in_flight.contains(id); });
     for (const WaitReason share : {WaitReason::kNone, WaitReason::kPendingRequests,
                                    WaitReason::kWork, WaitReason::kLogShare}) {
       Note(share, is_share_taken);
