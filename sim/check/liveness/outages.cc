@@ -44,6 +44,12 @@ class WarningChecker : public Checker {
           node.IsTouchedBy(Cause::kSharedHashing, timeout * 9)) {
         return;
       }
+      // A new leader may wait for the renewal table of a member that is down.
+      if (field.name() == "operation" && field.value() == "lease" &&
+          node.IsTouchedBy(Cause::kNewLeader, timeout) &&
+          liveness.targets().size() < judge_.committed_membership().members.size()) {
+        return;
+      }
       if (field.name() == "client" && IsStalledClient(field.value())) {
         return;
       }
