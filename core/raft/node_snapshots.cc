@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "core/base/buggify.h"
 #include "core/raft/node.h"
 
 namespace lockstep::raft {
@@ -39,8 +40,12 @@ void Node::CompactLog(bool retains) {
   if (to <= log_.base().index) {
     return;
   }
-  spilled_.Append(log_, std::max(spill_after, log_.base().index), to, config_.append_bytes_max,
-                  effects_.spill_jobs);
+  // Each chunk is a job of the thread that stores checkpoints, so very small ones would delay them.
+  constexpr std::uint64_t kChunkBytesMin = 16 << 10;
+  const bool is_too_small = config_.append_bytes_max < kChunkBytesMin && spill_after < to &&
+                            !Buggify(BuggifyPoint::kOneEntry);
+  spilled_.Append(log_, std::max(spill_after, log_.base().index), to,
+                  is_too_small ? kChunkBytesMin : config_.append_bytes_max, effects_.spill_jobs);
   log_.CompactTo(to);
   writer_.CompactTo(log_.base());
   Emit(Event::Kind::kCompactedLog, {}, log_.base().index);

@@ -26,7 +26,7 @@ enum class Cause : std::uint8_t {
   kUnreadEvents,    // unread events had filled a watch window, so further ones may wait
   kOverload,        // the requests in flight had reached a limit of the member
   kFull,            // the member refused more data, and the checks of disk space agreed
-  kPinnedData,      // a snapshot was being read, the log spilled, or a long compaction was running
+  kPinnedData,      // a snapshot was being read from state.db, or a long compaction was running
   kNewLeader,       // a leader was elected less than an election timeout ago
   kThirdSnapshot,   // a client asked for a snapshot beside two others
   kSharedHashing,   // a call with a password overlapped another

@@ -51,7 +51,7 @@ class LoadMeter : public Checker {
       state_.sweeping_since = std::min(state_.sweeping_since, node.now());
     }
     SetCause(pinned_, node,
-             raft.keeps_log_after().has_value() || node.driver().is_spilling() ||
+             raft.keeps_log_after().has_value() ||
                  state_.sweeping_since < node.now() - raft.config().election_timeout / 4);
     SetCause(overload_, node, IsOverloaded(node));
   }

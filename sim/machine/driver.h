@@ -49,10 +49,6 @@ class SimDriver final : public server::ReplicaLoop {
   const StateWrite* storing_state() const;
   // Whether a job is queued that reads a snapshot chunk or closes a snapshot view.
   bool reads_chunks() const;
-  // Whether the current job writes or reads the spilled log.
-  bool is_spilling() const {
-    return !state_queue_.empty() && std::holds_alternative<raft::SpillJob>(state_queue_.front());
-  }
   // Whether handled inputs have effects that were not taken yet. The next two return the state before those inputs.
   bool has_pending_effects() const { return has_pending_effects_; }
   Role role_before() const { return role_before_; }

@@ -125,6 +125,27 @@ TEST_F(SpilledLogTest, ALeaderThatStepsDownDropsItsChunks) {
   EXPECT_TRUE(cluster_.spilled(1).empty());
 }
 
+TEST(SpilledChunksTest, ASmallLimitForAppendsDoesNotMultiplyTheJobs) {
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained = 0;
+    config.snapshot_log_bytes_max = config.snapshot_log_growth_max = 0;
+    config.spills_log = true;
+    config.spill_bytes_max = 1 << 20;
+    config.append_bytes_max = 1;
+  });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.Checkpoint(1);
+  cluster.Isolate(3);
+  cluster.Run(Seconds(3));
+  for (int i = 0; i < 50; ++i) {
+    ASSERT_TRUE(cluster.Propose(1, "entry").has_value());
+    cluster.Deliver();
+  }
+  cluster.Checkpoint(1);
+  EXPECT_EQ(cluster.spilled(1).size(), 1U);
+}
+
 TEST(SpilledChunksTest, AChunkThatAFollowerNeedsNextIsNotReadBack) {
   Log log;
   for (Index index{1}; index <= Index{10}; index = index.Next()) {
