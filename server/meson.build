@@ -7,7 +7,7 @@ subdir('node')
 if with_grpc and not is_subproject
   # What the simulator's library and the node's have in common, beside the client (docs/develop/library.md).
   common_lib = static_library('lockstep-common', install : true,
-    link_whole : [storage_lib, node_services_lib, node_base_lib, node_files_lib, node_procedures_lib])
+    link_whole : [storage_lib, node_services_lib, node_base_lib, node_procedures_lib])
   common_system_deps = [sqlite_dep, deflate_dep, zstd_dep, absl_dep]
 endif
 if 'node' not in libraries
@@ -31,7 +31,7 @@ endif
 
 install_headers('node_main.h', subdir : 'lockstep/server')
 node_lib = static_library('lockstep-node', install : true,
-  link_whole : [rpc_lib, server_driver_lib, http_lib, os_lib, node_main_lib, server_lib, ctl_lib, settings_lib])
+  link_whole : [rpc_lib, http_lib, os_lib, node_main_lib, server_lib, ctl_lib, settings_lib])
 pkgconfig.generate(name : 'lockstep-node', filebase : 'lockstep-node', subdirs : 'lockstep',
   description : 'a Lockstep node with a state machine of your own',
   libraries : ['-L${libdir}', '-llockstep-node', '-llockstep-common', '-lwslay'] + common_system_deps + rpc_system_deps
@@ -43,7 +43,7 @@ subdir('tools/bench')
 # Sanitizers bring their own allocator.
 allocator_dep = get_option('b_sanitize') == 'none' ? dependency('jemalloc') : []
 lockstepd = executable('lockstepd', files('shell/daemon/main.cc'),
-  link_whole : request_path_libs + [rpc_lib, server_driver_lib, http_lib],
+  link_whole : request_path_libs + [rpc_lib, http_lib],
   dependencies : [server_dep, allocator_dep], install : true,
   install_tag : 'server')
 lockstepctl = executable('lockstepctl', files('tools/ctl/main.cc'), dependencies : ctl_dep, kwargs : cold,

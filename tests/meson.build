@@ -24,7 +24,7 @@ if get_option('optimization') != '0' and get_option('b_sanitize') == 'none' and 
     sources : custom_target(input : strings_lib, output : 'strings.o', command : prelink))
   core_libs = [core_lib, core_proto_lib]
   storage_libs = core_libs + [storage_lib]
-  sim_libs = simulation_libs + [core_proto_lib, sim_check_lib, node_files_lib, node_procedures_lib]
+  sim_libs = simulation_libs + [core_proto_lib, sim_check_lib, node_procedures_lib]
   core_dep = declare_dependency(dependencies : core_dep,
     sources : custom_target(input : core_libs, output : 'core.o', command : prelink))
   storage_dep = declare_dependency(dependencies : storage_dep,
@@ -123,7 +123,7 @@ test('unwind table', debian_python, args : [pytest_args, files('repo/unwind_tabl
 # What each room may use, by its includes and by what its object files import.
 test('layers', python,
   args : [files('repo/layers_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
-    storage_lib, peer_proto_lib, net_api_lib, node_base_lib, node_files_lib,
+    storage_lib, peer_proto_lib, net_api_lib, node_base_lib,
     node_services_lib, node_procedures_lib, sim_lib, sim_disk_lib, sim_check_lib,
     lockstep_sim, '--', cpp.cmd_array()],
   protocol : 'tap', timeout : 480)

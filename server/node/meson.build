@@ -13,23 +13,17 @@ node_base_lib = static_library('node_base', node_base_lib_src, cpp_args : versio
   include_directories : root_inc, dependencies : node_deps, override_options : unity)
 node_base_dep = declare_dependency(dependencies : node_deps, compile_args : version_arg, link_with : node_base_lib)
 
-# The data directory and etcd's file formats. The logic of `import` and `doctor` shares the unit, to save its headers.
-node_files_lib_src = node_etcd_files_src + node_inspect_src + node_datadir_src + import_src + doctor_src
-node_files_lib = static_library('node_files', node_files_lib_src, include_directories : root_inc,
-  dependencies : node_base_dep, kwargs : cold)
-node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)
-
-# Bootstrap, join, repair, backups and switchovers.
-node_procedures_lib = static_library('node_procedures', node_backup_src, node_standby_src, node_membership_src,
-  include_directories : root_inc, dependencies : node_files_dep, kwargs : cold)
-
-# A running node: its replica, and both client APIs in a unit of their own.
-node_apis_lib = static_library('node_apis', node_native_src, node_etcd_src, include_directories : root_inc,
-  dependencies : node_files_dep, override_options : unity)
+# A running node: its replica, and both client APIs.
 node_services_lib = static_library('node_services', node_runtime_src, node_auth_src, node_replication_src,
-  node_assembly_src, objects : node_apis_lib.extract_all_objects(recursive : false), include_directories : root_inc,
-  dependencies : node_files_dep, override_options : unity)
-node_services_dep = declare_dependency(dependencies : node_files_dep,
+  node_assembly_src, node_native_src, node_etcd_src, include_directories : root_inc, dependencies : node_base_dep,
+  override_options : unity)
+
+# The data directory, etcd's file formats, bootstrap, join, repair, backups and switchovers. The logic of `import` and
+# `doctor` shares the unit, to save its headers.
+node_procedures_lib = static_library('node_procedures', node_etcd_files_src, node_inspect_src, node_datadir_src,
+  import_src, doctor_src, node_backup_src, node_standby_src, node_membership_src, include_directories : root_inc,
+  dependencies : node_base_dep, kwargs : cold)
+node_services_dep = declare_dependency(dependencies : node_base_dep,
   link_with : [node_services_lib, node_procedures_lib])
 
 # The libraries that each request passes through; see `cold` in the top-level meson.build.

@@ -7,13 +7,15 @@ os_deps = [node_base_dep, net_threads_dep]
 os_lib = static_library('os', os_src, include_directories : root_inc, dependencies : os_deps, override_options : unity)
 os_dep = declare_dependency(link_with : os_lib, dependencies : os_deps)
 
-# The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
+# The threads that run a replica. With gRPC they share the unit of `http`, to save its headers.
+server_driver_src = files('driver/driver.cc', 'os/sqlite_disk.cc')
 server_driver_deps = [node_services_dep, os_dep]
-server_driver_lib = static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
-  include_directories : root_inc, dependencies : server_driver_deps, override_options : unity)
-server_driver_dep = declare_dependency(link_with : server_driver_lib, dependencies : server_driver_deps)
 
 if not with_grpc
+  # For ThreadSanitizer.
+  server_driver_lib = static_library('server_driver', server_driver_src, include_directories : root_inc,
+    dependencies : server_driver_deps, override_options : unity)
+  server_driver_dep = declare_dependency(link_with : server_driver_lib, dependencies : server_driver_deps)
   subdir_done()
 endif
 
@@ -74,11 +76,12 @@ http_src = files('http/gateway.cc', 'http/http_server.cc', 'http/json_writer.cc'
   'http/websocket.cc', 'observe/etcd_metrics.cc', 'observe/etcd_snapshot_metrics.cc',
   'observe/health_metrics.cc', 'observe/health_pages.cc',
   'observe/metrics.cc', 'os/process_stats.cc')
-http_deps = [node_services_dep, server_driver_dep, rpc_dep, dependency('libmicrohttpd'),
+http_deps = server_driver_deps + [rpc_dep, dependency('libmicrohttpd'),
   dependency('prometheus-cpp-core'), cpp.find_library('wslay')]
-http_lib = static_library('http', http_src, include_directories : root_inc, dependencies : http_deps,
-  override_options : unity)
+http_lib = static_library('http', http_src, server_driver_src, include_directories : root_inc,
+  dependencies : http_deps, override_options : unity)
 http_dep = declare_dependency(link_with : http_lib, dependencies : http_deps)
+server_driver_dep = http_dep
 
 cli11_dep = dependency('CLI11')
 server_src = files(
@@ -117,7 +120,7 @@ server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohtt
   dependency('tomlplusplus'), dependency('yaml-0.1')]
 status_page_html = custom_target('status_page_html', input : 'observe/status_page.html', output : 'status_page_html.h',
   command : [find_program('observe/embed_page.py'), '@INPUT@', '@OUTPUT@'])
-server_deps = [http_dep, node_files_dep, rpc_dep, settings_dep] + server_system_deps
+server_deps = [http_dep, rpc_dep, settings_dep] + server_system_deps
 # etcd's flags and log. A group of their own, so that lockstep-sim can link them without gRPC.
 etcd_mode_lib = static_library('etcd_mode', files('config/check.cc', 'config/etcd/command_line.cc',
   'config/etcd/config_file.cc', 'config/etcd/flags.cc', 'config/etcd/values.cc', 'observe/log.cc',

@@ -1,5 +1,5 @@
 e2e_workload = executable('workload', 'workload.cc', include_directories : root_inc,
-  dependencies : [net_dep, node_files_dep, sim_check_dep, threads_dep, unoptimized_dep])
+  dependencies : [net_dep, node_services_dep, sim_check_dep, threads_dep, unoptimized_dep])
 
 # The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
 python_tests = {

@@ -8,7 +8,7 @@ ctl_src = files('job/job.cc', 'job/program.cc', 'line_reader.cc', 'output/key_li
   'commands/txn.cc', 'commands/watch.cc', 'default_endpoint.cc', 'flags.cc', 'import_guard.cc', 'options.cc',
   'commands/alarm.cc', 'commands/apply.cc', 'commands/cert.cc', 'commands/history.cc', 'commands/standby.cc', 'pki.cc',
   'run.cc')
-ctl_deps = [net_dep, node_files_dep, os_dep, rpc_dep, settings_dep]
+ctl_deps = [net_dep, node_services_dep, os_dep, rpc_dep, settings_dep]
 ctl_lib = static_library('ctl', ctl_src, include_directories : root_inc,
   kwargs : cold,
   dependencies : ctl_deps + [cli11_dep, dependency('nlohmann_json')])
