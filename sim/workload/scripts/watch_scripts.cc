@@ -134,6 +134,12 @@ class WatchStream {
     return std::move(stream_);
   }
 
+  // Whether it has just sent its request of the liveness phase, which may create a watch of old revisions.
+  bool HasNewRequest() const {
+    return checked_.time != start_.time &&
+           user_.world.scheduler.now() < checked_.time + user_.election_timeout() / 5;
+  }
+
   // Returns the requests that resume these watches on another stream.
   std::vector<pb::WatchCreateRequest> Resumptions() const {
     std::vector<pb::WatchCreateRequest> requests;
@@ -593,7 +599,7 @@ void WatchUntilKilled(User& user) {
   user.world.watchers[user.number] = [&](Revision revision) -> std::string {
     for (const pb::WatchCreateRequest& watch : stream->Resumptions()) {
       const Revision next{static_cast<std::uint64_t>(watch.start_revision())};
-      if (next == Revision() || !user.store().keeps_history()) {
+      if (next == Revision() || !user.store().keeps_history() || stream->HasNewRequest()) {
         continue;
       }
       if (const auto due = ExpectedEvents(user.store(), watch, next, revision); !due.empty()) {
