@@ -5,10 +5,12 @@ that they were written under.
 usage: .ci/new_files.py [BUILD_DIR]
 
 clang-tidy (.clang-tidy) for C++, shellcheck, flake8, and mypy for Python. BUILD_DIR (default build)
-says how each C++ file is compiled: it must have been built, with the tests. The last line is
+says how each C++ file is compiled: it must have been built, with the tests. C++ files that have passed are
+checked again only if an input has changed; delete ~/.cache/lockstep to check them anyway. The last line is
 "N passed, N failed", counted in checks. Exit code: 0 if nothing failed.
 """
 
+import hashlib
 import json
 import os
 import re
@@ -18,6 +20,7 @@ import sys
 import tempfile
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Callable
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -31,6 +34,8 @@ BASE = '3650020'
 LATER_RELEASE = 'ffd9221f'
 
 FILES_IN_GROUP = 36
+# Has an empty file for each unit in which clang-tidy found nothing, named after the hash of all its inputs.
+PASSED_UNITS = Path(os.environ.get('XDG_CACHE_HOME') or Path.home() / '.cache', 'lockstep/clang-tidy')
 
 LINE_LENGTH = '120'
 HUGE_PAGES = 'glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864'  # faster, as in scripts/build
@@ -102,6 +107,32 @@ class Compilation:
         return kept + [word for pair in zip(words, words[1:]) if pair[0] == '-isystem' for word in pair]
 
 
+def tidy_group(paths: list[str], options: list[str], files: list[str], build: str) -> tuple[bool, str]:
+    """Checks `paths` as one unit, and reports on `files`. A unit that has passed is not checked again."""
+    source = ''.join(f'#include "{path}"\n' for path in paths).encode()
+    options = ['-I' + ROOT, *options]
+    # Keeps comments, which can suppress a finding.
+    expanded = subprocess.run(['clang++', '-E', '-C', '-w', '-xc++', '-', *options], input=source, cwd=build,
+                              capture_output=True, check=False)
+    included = set(re.findall(rb'^# \d+ "(.*)"', expanded.stdout, re.MULTILINE))
+    reported = sorted({os.path.relpath(os.path.join(build, os.fsdecode(name))) for name in included} & set(files))
+    inputs = [run(['clang-tidy', '--version'])[1], Path(ROOT, '.clang-tidy').read_text('utf-8'), options, reported]
+    digest = hashlib.sha256((json.dumps(inputs).encode() + expanded.stdout).replace(os.fsencode(ROOT), b''))
+    mark = PASSED_UNITS / digest.hexdigest()
+    if expanded.returncode == 0 and mark.exists():
+        return True, ''
+    names = json.dumps([{'name': '/' + path} for path in files])
+    with tempfile.NamedTemporaryFile(suffix='.cc') as file:
+        file.write(source)
+        file.flush()
+        good, text = run(['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy', '--header-filter=.*',
+                          f'--line-filter={names}', file.name, '--', *options], build, GLIBC_TUNABLES=HUGE_PAGES)
+    if good:
+        mark.parent.mkdir(parents=True, exist_ok=True)
+        mark.touch()
+    return good, text
+
+
 def clang_tidy(files: list[str], build: str) -> tuple[bool, str]:
     """Files of one program or library are looked at in groups: most of the time goes into headers."""
     sources = [path for path in files if path.endswith('.cc')]
@@ -113,19 +144,10 @@ def clang_tidy(files: list[str], build: str) -> tuple[bool, str]:
     for path in sources:
         of_target[compilation.target(path)].append(path)
 
-    names = json.dumps([{'name': '/' + path} for path in files])
-    with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(os.cpu_count()) as pool:
-        commands: list[list[str]] = []
-        for paths in of_target.values():
-            for first in range(0, len(paths), FILES_IN_GROUP):
-                group = paths[first:first + FILES_IN_GROUP]
-                file_name = os.path.join(directory, f'group_{len(commands)}.cc')
-                with open(file_name, 'w', encoding='utf-8') as file:
-                    file.writelines(f'#include "{path}"\n' for path in group)
-                commands.append(['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy',
-                                 '--header-filter=.*', f'--line-filter={names}', file_name, '--',
-                                 '-I' + ROOT, *compilation.options(group[0])])
-        results = list(pool.map(lambda command: run(command, build, GLIBC_TUNABLES=HUGE_PAGES), commands))
+    groups = [paths[first:first + FILES_IN_GROUP] for paths in of_target.values()
+              for first in range(0, len(paths), FILES_IN_GROUP)]
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        results = list(pool.map(lambda group: tidy_group(group, compilation.options(group[0]), files, build), groups))
     lines = [line.replace(ROOT + '/', '') for _, text in results for line in text.splitlines()
              if not re.match(r'\d+ warnings? (and \d+ errors? )?(generated|treated)|Suppressed \d+', line)]
     return all(good for good, _ in results), '\n'.join(lines)

@@ -80,6 +80,15 @@ def try_all(directory: str) -> dict[str, bool]:
     code, text = check(clone, build)
     tried['moved files are old'] = (code, text) == (0, '0 passed, 0 failed\n')
 
+    write(clone, 'core/planted.cc', '#include "core/planted.h"\n')
+    compiled(clone, build, 'core/planted.cc')
+    codes = []
+    for header in ('', 'struct Size { Size(int); };  // NOLINT\n', 'struct Size { Size(int); };\n'):
+        write(clone, 'core/planted.h', header)
+        git(clone, 'add', 'core/planted.cc', 'core/planted.h')
+        codes += [check(clone, build)[0] for _ in range(2)]
+    tried['a unit that has passed is checked again once a header changes'] = codes == [0, 0, 0, 0, 1, 1]
+
     for path, content, _ in PLANTED:
         write(clone, path, content)
         git(clone, 'add', path)
