@@ -153,7 +153,7 @@ IMPORT_EXCEPTIONS = [
     # The checker looks up in hash tables and never iterates over them.
     ('sim', r'(^|_)linearizability', r'hash_internal|container_internal|_Hash_bytes'),
     # Looks up the fields of a JSON object in a map of protobuf's, and never iterates over it.
-    ('server/node', r'restored_wal|node_files', r'_Hash_bytes|hash_internal'),
+    ('server/node', r'restored_wal|node_procedures', r'_Hash_bytes|hash_internal'),
     # Only sums up what it iterates, as for the include above.
     ('sim', r'^base_heap\.cc', r'hash_internal|container_internal'),
     # Never contended in a simulation, which has one thread.
