@@ -2,6 +2,6 @@
 if with_grpc
   install_data('python/pytest_lockstep.py', install_dir : get_option('datadir') / 'lockstep/python',
     install_tag : 'tools')
-  install_data('go/go.mod', 'go/locksteptest.go', install_dir : get_option('datadir') / 'lockstep/go',
-    install_tag : 'tools')
+  install_data('go/go.mod', 'go/child.go', 'go/locksteptest.go',
+    install_dir : get_option('datadir') / 'lockstep/go', install_tag : 'tools')
 endif

@@ -3,6 +3,7 @@ package locksteptest
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -25,9 +26,10 @@ var control = http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 type Options struct {
 	Faults   []string // explicit faults, such as "lose-response on=write nth=3"
 	Nodes    int      // the number of members
-	Flags    []string // further flags of lockstep-sim serve
+	Flags    []string // further flags of lockstep-sim serve, or for RunSeeds of lockstep-sim hunt
+	Clock    string   // for Run and RunSeeds: "real", which is the default, "virtual" or "exact"
 	Kinds    string   // for RunSeeds: the kinds of generated faults, separated by commas
-	Parallel bool     // for RunSeeds: whether each subtest calls t.Parallel before its cluster starts
+	Parallel bool     // for RunSeeds: whether several seeds may run at the same time
 }
 
 // Cluster is a simulated cluster. Its methods fail the test with t.Fatal, so call them from the test's goroutine.
@@ -38,18 +40,71 @@ type Cluster struct {
 	controlURL string
 }
 
-// Start returns a cluster without generated faults. It stops when the test ends.
+// Start returns a cluster without generated faults, in the clock of this process. It stops when the test ends.
 func Start(t testing.TB, options Options) *Cluster {
 	t.Helper()
-	if options.Kinds != "" {
-		t.Fatal("Options.Kinds needs seeds: use RunSeeds")
+	if cmp.Or(options.Clock, "real") != "real" {
+		t.Fatal("Options.Clock needs a process of its own: use Run or RunSeeds")
+	}
+	if clock := clockOf(options); clock != "real" && !isChild() {
+		t.Logf("LOCKSTEP_CLOCK=%s does not apply to Start: use Run", clock)
 	}
 	return start(t, options)
 }
 
-// RunSeeds runs test with a new cluster for each of the seeds, such as "1-20,42", in subtests such as seed7.
-// The environment variable LOCKSTEP_SEEDS replaces the seeds.
+// Run runs test with a cluster without generated faults, in the subtest "cluster". Unless the clock is real, that
+// subtest runs in a child process. The environment variable LOCKSTEP_CLOCK replaces Options.Clock.
+func Run(t *testing.T, options Options, test func(*testing.T, *Cluster)) {
+	t.Helper()
+	t.Run("cluster", func(t *testing.T) {
+		t.Helper()
+		switch {
+		case isChildFor(t):
+			test(t, inheritedCluster(t))
+		case isChild() || clockOf(options) == "real":
+			test(t, start(t, options))
+		default:
+			refuseKinds(t, options)
+			child := newChild(t, options)
+			if slices.Contains(options.Flags, "--html") {
+				child.run("serve")
+			} else {
+				child.run("serve", "--html", child.directory+"/story.html")
+			}
+		}
+	})
+}
+
+// RunSeeds hunts for faults that fail test, and shrinks them, in the subtest "seeds". It runs test without faults,
+// and then for each of the seeds, such as "1-20,42". Each run has a new cluster and a child process, which also
+// executes the code around this call. The environment variables LOCKSTEP_SEEDS and LOCKSTEP_CLOCK replace the seeds
+// and Options.Clock.
 func RunSeeds(t *testing.T, seeds string, options Options, test func(*testing.T, *Cluster)) {
+	t.Helper()
+	t.Run("seeds", func(t *testing.T) {
+		t.Helper()
+		if isChildFor(t) {
+			test(t, inheritedCluster(t))
+			return
+		}
+		if isChild() {
+			t.Fatal("RunSeeds cannot be nested in a test that runs in a child process")
+		}
+		ranges := parseSeeds(t, seeds)
+		if !options.Parallel {
+			options.Flags = slices.Concat(options.Flags, []string{"--jobs", "1"})
+		}
+		child := newChild(t, options)
+		for _, each := range ranges {
+			child.run("hunt", "--start-seed", fmt.Sprint(each.first), "--seeds", fmt.Sprint(each.last-each.first+1),
+				"--out", fmt.Sprintf("%s/seeds-%d-%d", child.directory, each.first, each.last))
+		}
+	})
+}
+
+type seedRange struct{ first, last uint64 }
+
+func parseSeeds(t *testing.T, seeds string) (ranges []seedRange) {
 	t.Helper()
 	source := "RunSeeds"
 	if override := os.Getenv("LOCKSTEP_SEEDS"); override != "" {
@@ -62,24 +117,35 @@ func RunSeeds(t *testing.T, seeds string, options Options, test func(*testing.T,
 		if firstErr != nil || lastErr != nil || first > last {
 			t.Fatalf("%s: expected seeds such as 7 or 1-20,42, not %q", source, seeds)
 		}
-		for number := first; number <= last; number++ {
-			seed := fmt.Sprint(number)
-			t.Run("seed"+seed, func(t *testing.T) {
-				if options.Parallel {
-					t.Parallel()
-				}
-				test(t, start(t, options, "--seed", seed))
-			})
+		if each := (seedRange{first, last}); !slices.Contains(ranges, each) {
+			ranges = append(ranges, each)
 		}
+	}
+	return ranges
+}
+
+func clockOf(options Options) string {
+	return cmp.Or(os.Getenv("LOCKSTEP_CLOCK"), options.Clock, "real")
+}
+
+func refuseKinds(t testing.TB, options Options) {
+	t.Helper()
+	if options.Kinds != "" {
+		t.Fatal("Options.Kinds needs seeds: use RunSeeds")
 	}
 }
 
-func start(t testing.TB, options Options, flags ...string) *Cluster {
+func findSimulator(t testing.TB) string {
 	t.Helper()
 	program, err := exec.LookPath("lockstep-sim")
 	if err != nil {
 		t.Fatalf("%v: add the bin directory of Lockstep's archive or wheel to PATH", err)
 	}
+	return program
+}
+
+// flagsOf returns the flags of lockstep-sim, without the clock.
+func flagsOf(options Options) (flags []string) {
 	if options.Nodes != 0 {
 		flags = append(flags, "--nodes", fmt.Sprint(options.Nodes))
 	}
@@ -89,8 +155,14 @@ func start(t testing.TB, options Options, flags ...string) *Cluster {
 	for _, fault := range options.Faults {
 		flags = append(flags, "--fault", fault)
 	}
-	command := exec.Command(program, "serve")
-	command.Args = slices.Concat(command.Args, flags, options.Flags, []string{"--", "sh", "-c", script})
+	return append(flags, options.Flags...)
+}
+
+func start(t testing.TB, options Options) *Cluster {
+	t.Helper()
+	refuseKinds(t, options)
+	command := exec.Command(findSimulator(t), "serve")
+	command.Args = slices.Concat(command.Args, flagsOf(options), []string{"--", "sh", "-c", script})
 	var stderr strings.Builder
 	command.Stderr = &stderr
 	stdin, err := command.StdinPipe()
@@ -108,16 +180,20 @@ func start(t testing.TB, options Options, flags ...string) *Cluster {
 	t.Cleanup(func() {
 		t.Helper()
 		code := 0
-		if t.Failed() {
+		if t.Failed() || t.Skipped() { // a skipped test need not use its faults
 			code = 1
 		}
 		fmt.Fprintln(stdin, code)
 		if command.Wait(); command.ProcessState.ExitCode() != code {
-			t.Errorf("lockstep-sim ended unexpectedly (%v):\n%s", command.ProcessState, &stderr)
-		} else if stderr.Len() > 0 {
+			t.Errorf("lockstep-sim serve failed (%v):\n%s", command.ProcessState, &stderr)
+		} else if stderr.Len() > 0 && !t.Skipped() {
 			t.Logf("\n%s", &stderr) // even if t.Failed is false, as it still is during a panic
 		}
 	})
+	return newCluster(t, endpoints, controlURL)
+}
+
+func newCluster(t testing.TB, endpoints, controlURL string) *Cluster {
 	cluster := &Cluster{Endpoints: strings.Split(endpoints, ","), t: t, controlURL: controlURL}
 	for _, endpoint := range cluster.Endpoints {
 		cluster.URLs = append(cluster.URLs, "http://"+endpoint)
@@ -136,6 +212,9 @@ func (c *Cluster) Advance(duration time.Duration) {
 
 // Heal ends current and planned faults.
 func (c *Cluster) Heal() { c.t.Helper(); c.post("heal", "") }
+
+// Settle returns when faults have ended, delayed requests have arrived, and abandoned leases have expired.
+func (c *Cluster) Settle() { c.t.Helper(); c.post("settle", "") }
 
 func (c *Cluster) post(verb, argument string) {
 	c.t.Helper()

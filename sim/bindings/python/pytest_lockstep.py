@@ -1,22 +1,41 @@
-"""A pytest plugin that gives each test a simulated cluster. See docs/develop/test-frameworks.md."""
+"""A pytest plugin that gives each test a simulated cluster. See docs/develop/test-frameworks.md.
+
+A test with seeds or a simulated clock is the command of lockstep-sim, so it runs in a child pytest. Any other test
+runs in this process, beside its cluster.
+"""
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
 import http.client
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 import weakref
+from pathlib import Path
 from typing import Any, Generator, Iterator, Sequence, cast
 
 import pytest
 
 # The cluster lives as long as this command, whose input closes even if pytest is killed.
 _COMMAND = ('sh', '-c', 'echo "$LOCKSTEP_ENDPOINTS $LOCKSTEP_SIM_URL"; read code; exit $code')
+# Runs its arguments, and terminates them when its input closes.
+_GUARD = 'exec 3<&0; "$@" & sim=$!; { read _ <&3; kill $sim; } & wait $sim; code=$?; kill $! 2>&-; exit $code'
+
+# Set in a child, which uses the cluster of LOCKSTEP_ENDPOINTS. The first child writes the file _OUTCOME in this
+# directory: why the test was skipped, or nothing.
+_TEST_DIR = 'LOCKSTEP_TEST_DIR'
+_OUTCOME = 'outcome.txt'
+# A child must not distribute or retry its test, wait for input, or replace the files of its parent.
+_CHILD_OPTIONS = {'numprocesses': 0, 'dist': 'no', 'tx': [], 'reruns': 0, 'usepdb': False, 'trace': False,
+                  'lf': False, 'cacheclear': False, 'basetemp': None, 'xmlpath': None, 'htmlpath': None}
+_PLUGINS_THAT_WRITE_THE_CACHE = 'lfplugin', 'nfplugin', 'stepwiseplugin'
 
 
 class ControlError(Exception):
@@ -24,12 +43,11 @@ class ControlError(Exception):
 
 
 class Cluster:
-    """`endpoints` has each member's HOST:PORT, and `urls` its http://HOST:PORT. `seed` may be None."""
+    """`endpoints` has each member's HOST:PORT, and `urls` its http://HOST:PORT."""
 
-    def __init__(self, endpoints: str, control_url: str, seed: int | None) -> None:
+    def __init__(self, endpoints: str, control_url: str) -> None:
         self.endpoints = endpoints.split(',')
         self.urls = [f'http://{endpoint}' for endpoint in self.endpoints]
-        self.seed = seed
         self._control = control_url.split('/')[2]
 
     def inject(self, fault: str) -> None:
@@ -43,6 +61,10 @@ class Cluster:
     def heal(self) -> None:
         """Ends current and planned faults."""
         self._post('heal', '')
+
+    def settle(self) -> None:
+        """Returns when faults have ended, delayed requests have arrived, and abandoned leases have expired."""
+        self._post('settle', '')
 
     def _post(self, verb: str, argument: str) -> None:
         connection = http.client.HTTPConnection(self._control)  # unlike urllib, it ignores proxy variables
@@ -60,6 +82,7 @@ class _Run:
 
     def __init__(self) -> None:
         self.failed = False
+        self.skipped = False
         self.stderr = tempfile.TemporaryFile()  # a full pipe would block the simulator
 
     def output(self) -> str:
@@ -90,43 +113,55 @@ def _parse_seeds(text: str) -> Iterator[int]:
         yield from seeds
 
 
-def _marker_flags(*faults: str, seeds: Sequence[int] = (), kinds: str = '', nodes: int = 3,
-                  flags: Sequence[str] = ()) -> list[str]:
-    if kinds and not seeds:
-        pytest.fail('the marker lockstep has kinds, so it needs seeds', pytrace=False)
-    return ['--nodes', str(nodes), *(['--faults', kinds] if kinds else []),
-            *(word for fault in faults for word in ('--fault', fault)), *flags]
+@dataclasses.dataclass
+class _Settings:
+    flags: list[str]  # of lockstep-sim
+    seeds: list[int]
+    needs_child: bool
+
+
+def _settings_of(item: pytest.Item) -> _Settings:
+    def lockstep(*faults: str, seeds: Sequence[int] = (), kinds: str = '', nodes: int = 3, clock: str = 'real',
+                 parallel: bool = False, flags: Sequence[str] = ()) -> _Settings:
+        if kinds and not seeds:
+            pytest.fail('the marker lockstep has kinds, so it needs seeds', pytrace=False)
+        if seeds and item.config.option.lockstep_seeds:
+            seeds = list(_parse_seeds(item.config.option.lockstep_seeds))
+        clock = item.config.option.lockstep_clock or clock
+        return _Settings(['--nodes', str(nodes), *(['--faults', kinds] if kinds else []),
+                          *(['--clock', clock] if clock != 'real' else []),
+                          *(['--jobs', '1'] if seeds and not parallel else []),
+                          *(word for fault in faults for word in ('--fault', fault)), *flags],
+                         sorted(set(seeds)), bool(seeds) or clock != 'real')
+
+    marker = item.get_closest_marker('lockstep')
+    if marker and isinstance(marker.kwargs.get('seeds'), Iterator):  # the tests of a class share their marker
+        cast('dict[str, Any]', marker.kwargs)['seeds'] = list(marker.kwargs['seeds'])
+    return lockstep(*marker.args, **marker.kwargs) if marker else lockstep()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption('--lockstep-seeds', metavar='SEEDS', default=os.environ.get('LOCKSTEP_SEEDS'),
                      help='Seeds, such as 7 or 1-500, that replace those of the marker lockstep (LOCKSTEP_SEEDS)')
+    parser.addoption('--lockstep-clock', metavar='CLOCK', default=os.environ.get('LOCKSTEP_CLOCK'),
+                     help='Clock of all tests with the fixture lockstep: real, virtual or exact (LOCKSTEP_CLOCK)')
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line('markers', 'lockstep(*faults, seeds, kinds, nodes, flags): configures the fixture lockstep')
-
-
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    marker = metafunc.definition.get_closest_marker('lockstep')
-    if marker and isinstance(marker.kwargs.get('seeds'), Iterator):  # the tests of a class share their marker
-        cast('dict[str, Any]', marker.kwargs)['seeds'] = list(marker.kwargs['seeds'])
-    if marker and marker.kwargs.get('seeds') and 'lockstep' in metafunc.fixturenames:
-        override = metafunc.config.getoption('lockstep_seeds')
-        seeds = list(_parse_seeds(override) if override else marker.kwargs['seeds'])
-        metafunc.parametrize('lockstep', seeds, indirect=True, ids=[f'seed{seed}' for seed in seeds])
+    config.addinivalue_line('markers', 'lockstep(*faults, seeds, kinds, nodes, clock, parallel, flags): '
+                            'configures the fixture lockstep')
 
 
 @pytest.fixture
 def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A new simulated cluster. It is healthy unless the marker lockstep names seeds or faults."""
-    marker, seed = request.node.get_closest_marker('lockstep'), getattr(request, 'param', None)
-    flags = _marker_flags(*marker.args, **marker.kwargs) if marker else []
-    if seed is not None:
-        flags += ['--seed', str(seed)]
-    elif marker and marker.kwargs.get('seeds'):  # request.getfixturevalue() comes too late for parameters
-        pytest.fail('a test with seeds must have the fixture lockstep as an argument', pytrace=False)
-    command = [_find_simulator(), 'serve', *flags, '--', *_COMMAND]
+    if request.config.pluginmanager.has_plugin(_Child.NAME):
+        yield Cluster(os.environ['LOCKSTEP_ENDPOINTS'], os.environ['LOCKSTEP_SIM_URL'])
+        return
+    settings = _settings_of(request.node)
+    if settings.needs_child:  # request.getfixturevalue() comes too late for that
+        pytest.fail('a test with seeds or a clock must have the fixture lockstep as an argument', pytrace=False)
+    command = [_find_simulator(), 'serve', *settings.flags, '--', *_COMMAND]
     run = _RUNS[request.node] = _Run()
     # In its own session, the cluster survives Ctrl-C until the fixtures that use it have cleaned up.
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=run.stderr, text=True,
@@ -134,9 +169,10 @@ def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         assert process.stdout
         endpoints, _, control_url = process.stdout.readline().strip().partition(' ')
         if control_url:
-            yield Cluster(endpoints, control_url, seed)
-        process.communicate(f'{int(run.failed)}\n')
-    if not control_url or process.returncode != int(run.failed):
+            yield Cluster(endpoints, control_url)
+        code = int(run.failed or run.skipped)  # a skipped test need not use its faults
+        process.communicate(f'{code}\n')
+    if not control_url or process.returncode != code:
         pytest.fail(f'lockstep-sim exited with code {process.returncode}:\n{run.output()}', pytrace=False)
 
 
@@ -147,8 +183,135 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if run and not run.stderr.closed:
         report = outcome.get_result()
         run.failed |= report.failed
+        run.skipped |= report.skipped
         # The hints come when the simulator exits. pytest shows the sections of a teardown with a failed call.
         if run.failed and report.when != 'call':
             report.sections.append((f'Captured stderr of lockstep-sim {report.when}', run.output()))
         if report.when == 'teardown':
             run.stderr.close()
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if 'lockstep' in getattr(item, 'fixturenames', ()) and not item.config.pluginmanager.has_plugin(_Child.NAME):
+        settings = _settings_of(item)
+        if settings.needs_child:  # which also runs the fixtures
+            vars(item).update(setup=lambda: None, teardown=lambda: None,
+                              runtest=lambda: _run_in_children(item, settings))
+
+
+def _child_command(item: pytest.Item, directory: Path) -> list[str]:
+    """The command that runs only this test. It also works later, and from another directory."""
+    config, start = item.config, item.config.invocation_params.dir
+    given = [str(word) for word in config.invocation_params.args]
+    # A path that is also the value of an option stays. The child collects only its last argument.
+    options = [word for word in given if word != '--' and given.count(word) > config.args.count(word)]
+    options += (['-c', os.path.relpath(config.inipath, start)] if config.inipath else
+                ['--rootdir', os.path.relpath(config.rootpath, start)])
+    options += ['--runxfail'] if item.get_closest_marker('xfail') else []  # the parent applies the marker
+    options += ['--no-cov'] if getattr(config.option, 'cov_source', None) else []
+    names = [node.name for node in item.listchain() if isinstance(node, (pytest.Class, pytest.Item))]
+    variables = [f'{name}={os.environ[name]}' for name in ('PYTHONPATH', 'PYTEST_ADDOPTS', 'PYTEST_PLUGINS')
+                 if os.environ.get(name)]
+    python = ['sh', '-c', 'exec "$0" "$@"'] if '=' in sys.executable else []  # env would take it for a variable
+    return ['env', '-C', str(start), f'{_TEST_DIR}={directory}', *variables, *python, sys.executable, '-m', 'pytest',
+            *options, '-q', '--tb=short', '::'.join([os.path.relpath(item.path, start), *names])]
+
+
+def _simulator_commands(settings: _Settings, directory: Path) -> Iterator[list[str]]:
+    """One hunt for each range of seeds."""
+    if not settings.seeds:
+        yield ['serve', *settings.flags, *([] if '--html' in settings.flags else ['--html', f'{directory}/story.html'])]
+    seeds = set(settings.seeds)
+    firsts, lasts = ([seed for seed in settings.seeds if seed + step not in seeds] for step in (-1, 1))
+    for first, last in zip(firsts, lasts):
+        yield ['hunt', *settings.flags, '--start-seed', str(first), '--seeds', str(last - first + 1),
+               '--out', f'{directory}/seeds-{first}-{last}']
+
+
+def _run_guarded(command: list[str]) -> tuple[int, str]:
+    """Returns the exit code and the output. The command ends with the test, even if pytest is killed."""
+    with tempfile.TemporaryFile('w+', errors='replace') as output:
+        guard = subprocess.Popen(['sh', '-c', _GUARD, 'sh', *command], stdin=subprocess.PIPE, stdout=output,
+                                 stderr=output, start_new_session=True)
+        try:
+            guard.wait()
+        finally:
+            guard.communicate()
+        output.seek(0)
+        return guard.returncode, output.read()
+
+
+def _findings(out: str) -> str:
+    """Each failure of a hunt once, with its shortest command. Faults and hints look like those of serve."""
+    text, summary = '', Path(out, 'summary.json')
+    for cause in json.loads(summary.read_bytes())['causes'] if summary.exists() else []:
+        explanation = cause.get('explanation', '')
+        unshrunk = '' if ' serve ' in explanation else f'{cause["text"]}\nto repeat:\n{cause["to_repeat"]}\n'
+        text += f'seed {cause["seed"]} failed\n{unshrunk}{explanation}report: {cause["artifacts"]}/story.html\n'
+    return re.sub(r'(?m)^(?=(fault|hint|note): )', 'lockstep-sim: ', re.sub(r'(?m)^ +', '', text))
+
+
+def _run_in_children(item: pytest.Item, settings: _Settings) -> None:
+    simulator = _find_simulator()
+    parent = item.config.invocation_params.dir / (os.environ.get('LOCKSTEP_OUT') or tempfile.gettempdir())
+    parent.mkdir(parents=True, exist_ok=True)
+    name = re.sub(r'\W+', '-', item.name, flags=re.ASCII)[:60]
+    directory = Path(tempfile.mkdtemp(prefix=f'lockstep-{name}-', dir=parent))
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(shutil.rmtree, directory)
+        for arguments in _simulator_commands(settings, directory):
+            command = [simulator, *arguments, '--', *_child_command(item, directory)]
+            code, output = _run_guarded(command)
+            outcome = (directory / _OUTCOME).read_text() if (directory / _OUTCOME).exists() else None
+            if outcome:
+                verb, _, reason = outcome.partition(' ')
+                if verb == 'xfail':
+                    pytest.xfail(reason)
+                pytest.skip(reason)
+            if code != 0 or outcome is None:
+                cleanup.pop_all()
+                if code == 0:
+                    output += 'the test did not finish in the child process'
+                elif settings.seeds:
+                    output = _findings(arguments[-1]) or output
+                else:
+                    output += f'to repeat:\n{shlex.join(command)}'
+                pytest.fail(f'lockstep-sim {arguments[0]} exited with code {code}:\n{output}', pytrace=False)
+            item.add_report_section('call', 'lockstep-sim', output)
+
+
+class _Child:
+    """The plugin of a pytest that is the command of lockstep-sim."""
+
+    NAME = 'lockstep-child'
+
+    def __init__(self, directory: str) -> None:
+        self.path = Path(directory, _OUTCOME)
+        self.outcome: str | None = None
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if hasattr(report, 'context'):  # of a subtest
+            return
+        if report.skipped and isinstance(report.longrepr, tuple):
+            self.outcome = 'skip ' + report.longrepr[2].removeprefix('Skipped: ')
+        elif report.skipped:
+            self.outcome = 'xfail ' + getattr(report, 'wasxfail', '').removeprefix('reason: ')
+        elif report.when == 'call':
+            self.outcome = ''
+
+    def pytest_sessionfinish(self, exitstatus: int) -> None:
+        if exitstatus == 0 and self.outcome is not None:
+            with contextlib.suppress(FileExistsError, FileNotFoundError), self.path.open('x') as file:
+                file.write(self.outcome)
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_cmdline_main(config: pytest.Config) -> Iterator[None]:
+    directory = os.environ.pop(_TEST_DIR, None)  # a pytest that the test starts is no child
+    if directory:
+        config.pluginmanager.register(_Child(directory), _Child.NAME)
+        config.args = config.args[-1:]
+        vars(config.option).update(_CHILD_OPTIONS)
+        for name in _PLUGINS_THAT_WRITE_THE_CACHE:
+            config.pluginmanager.set_blocked(name)
+    yield

@@ -2,9 +2,11 @@
 package binding
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +14,16 @@ import (
 
 	"lockstep/locksteptest"
 )
+
+var label = flag.String("label", "", "the first word of each line in $LOG")
+
+// log appends a line to a file, since the output of a child process that passes is discarded.
+func log(t *testing.T, words ...any) {
+	file, err := os.OpenFile(os.Getenv("LOG"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+	require(t, err == nil)
+	defer file.Close()
+	fmt.Fprintln(file, append([]any{*label}, words...)...)
+}
 
 func call(t *testing.T, cluster *locksteptest.Cluster, method, request string) string {
 	response, err := http.Post(cluster.URLs[0]+"/v3/"+method, "application/json", strings.NewReader(request))
@@ -81,12 +93,65 @@ func TestInjectAndHeal(t *testing.T) {
 	require(t, put(t, cluster))
 }
 
+var lostResponses = locksteptest.Options{Kinds: "lose-response"}
+
 func TestSeeds(t *testing.T) {
-	options := locksteptest.Options{Kinds: "lose-response", Parallel: true}
-	locksteptest.RunSeeds(t, "1-3,7", options, func(t *testing.T, cluster *locksteptest.Cluster) {
-		require(t, !exists(t, cluster))
-		fmt.Println(t.Name(), "failed puts:", failedPuts(t, cluster))
+	for _, nodes := range []int{1, 5} {
+		options := locksteptest.Options{Kinds: "lose-response", Nodes: nodes}
+		locksteptest.RunSeeds(t, "1", options, func(t *testing.T, cluster *locksteptest.Cluster) {
+			require(t, len(cluster.Endpoints) == nodes)
+			log(t, nodes, failedPuts(t, cluster) != nil, testing.Short())
+		})
+	}
+}
+
+func TestSeedsWithoutFaults(t *testing.T) {
+	locksteptest.RunSeeds(t, "1", locksteptest.Options{Kinds: "none"}, func(t *testing.T, cluster *locksteptest.Cluster) {
+		require(t, put(t, cluster))
 	})
+}
+
+func TestOtherClustersStayHealthy(t *testing.T) {
+	around := locksteptest.Start(t, locksteptest.Options{})
+	locksteptest.Run(t, locksteptest.Options{}, func(t *testing.T, outer *locksteptest.Cluster) {
+		locksteptest.RunSeeds(t, "1", lostResponses, func(t *testing.T, cluster *locksteptest.Cluster) {
+			for _, other := range []*locksteptest.Cluster{around, outer, locksteptest.Start(t, locksteptest.Options{})} {
+				require(t, !exists(t, other) && put(t, other))
+			}
+			put(t, cluster)
+		})
+	})
+}
+
+func TestHunt(t *testing.T) {
+	options := locksteptest.Options{Kinds: "lose-response", Faults: []string{"lose-request on=read"}, Parallel: true}
+	for _, name := range []string{"a", "a 'b'/[$c]+(é|\x00"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			locksteptest.RunSeeds(t, "1-3", options, func(t *testing.T, cluster *locksteptest.Cluster) {
+				exists(t, cluster)
+				require(t, failedPuts(t, cluster) == nil || name == "a")
+			})
+		})
+	}
+}
+
+func TestSkip(t *testing.T) {
+	locksteptest.RunSeeds(t, "1", lostResponses, func(t *testing.T, _ *locksteptest.Cluster) { t.Skip() })
+}
+
+func TestFailureWithoutFaults(t *testing.T) {
+	locksteptest.RunSeeds(t, "1", lostResponses, func(t *testing.T, _ *locksteptest.Cluster) { require(t, false) })
+}
+
+func TestNestedSeeds(t *testing.T) {
+	locksteptest.RunSeeds(t, "1", lostResponses, func(t *testing.T, _ *locksteptest.Cluster) {
+		locksteptest.RunSeeds(t, "1", lostResponses, nil)
+	})
+}
+
+func TestClockWithStart(t *testing.T) {
+	locksteptest.Start(t, locksteptest.Options{Clock: "virtual"})
 }
 
 func TestFailure(t *testing.T) {
@@ -122,6 +187,13 @@ func TestUnexpectedExit(t *testing.T) {
 
 func TestWait(t *testing.T) {
 	locksteptest.Start(t, locksteptest.Options{})
-	fmt.Println("serving")
+	log(t)
 	time.Sleep(10 * time.Minute)
+}
+
+func TestWaitInHunt(t *testing.T) {
+	locksteptest.RunSeeds(t, "1", lostResponses, func(t *testing.T, _ *locksteptest.Cluster) {
+		log(t)
+		time.Sleep(10 * time.Minute)
+	})
 }

@@ -1,6 +1,7 @@
-"""Shared by the tests of the simulator's bindings: the examples of their page, and a check for leftover processes."""
+"""Shared by the tests of the simulator's bindings: their page's examples, and checks of output and processes."""
 
 import contextlib
+import re
 import signal
 from pathlib import Path
 
@@ -21,6 +22,13 @@ def example(heading, language):
     return source, code_blocks(section, 'sh'), assert_output
 
 
+def repeat_line(printed):
+    """The only command of lockstep-sim that a failed test has printed."""
+    lines = re.findall(r'(?m)^ *(/\S*lockstep-sim serve .*)', printed)
+    assert len(lines) == 1, printed
+    return lines[0]
+
+
 def running_processes():
     """Maps the ID of each process that is no zombie to its name and its parent's ID."""
     processes = {}
@@ -33,13 +41,14 @@ def running_processes():
     return processes
 
 
-def assert_kill_leaves_no_process(*command, **options):
-    """The command is a test that starts a cluster, prints "serving", and waits."""
+def assert_signal_leaves_no_process(*command, started, sent=signal.SIGKILL, **options):
+    """The command is a test that gets a cluster, creates the file `started`, and waits."""
     with Background(*command, **options) as test:
-        wait('the cluster', lambda: any('serving' in line for line in test.out))
+        wait('the cluster', started.exists)
         processes, family = running_processes(), [test.process.pid]
         for member in family:
             family += [child for child, (_, parent) in processes.items() if parent == member]
         assert {'lockstep-sim', 'sh'} <= {processes[member][0] for member in family}
-        test.finish(signal.SIGKILL)
+        test.finish(sent)
     wait('the exit of all descendants', lambda: not running_processes().keys() & family)
+    started.unlink()

@@ -3,8 +3,10 @@
 import os
 import re
 import shutil
+import signal
 import sys
 import textwrap
+from pathlib import Path
 
 import pytest
 
@@ -12,11 +14,11 @@ from harness import ROOT, free_ports, run
 
 sys.path.append(str(ROOT / 'tests/e2e/docs'))
 
-from frameworks_page import assert_kill_leaves_no_process  # noqa: E402
+from frameworks_page import assert_signal_leaves_no_process, repeat_line  # noqa: E402
 
 PYTEST = (sys.executable, '-m', 'pytest', '-p', 'pytest_lockstep', '--strict-markers', '-Werror', '-v')
 PRELUDE = '''
-import http.client, json, time
+import http.client, json, os, time, unittest
 import pytest
 from pytest_lockstep import ControlError
 
@@ -32,6 +34,10 @@ def put(cluster, **request):
 
 def exists(cluster):
     return 'kvs' in call(cluster, 'kv/range', key='YQ==')
+
+def log(*words):
+    with open('log.txt', 'a') as file:
+        print(*words, file=file)
 '''
 
 
@@ -40,7 +46,8 @@ def options(build_dir, tmp_path):
     # A copy, so that no installed lockstep-sim is found relative to it.
     plugin = shutil.copytree(ROOT / 'sim/bindings/python', tmp_path / 'share/lockstep/python')
     return {'cwd': tmp_path, 'env': {'PYTHONPATH': plugin, 'PATH': f'{build_dir / "sim"}:{os.environ["PATH"]}',
-                                     'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1, 'LOCKSTEP_SEEDS': ''}}
+                                     'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1, 'LOCKSTEP_SEEDS': '', 'LOCKSTEP_CLOCK': '',
+                                     'LOCKSTEP_OUT': 'out', 'PYTHONDONTWRITEBYTECODE': ''}}
 
 
 @pytest.fixture
@@ -56,14 +63,24 @@ def passed(output):
     return re.findall(r'::(\S+) PASSED', output)
 
 
+def hunts(output):
+    """The number of seeds and the first seed of each hunt that has passed. Needs -rP."""
+    return [(int(count), int(first)) for count, first in re.findall(r'(?m)^(\d+) seeds? from (\d+)', output)]
+
+
+def logged(directory):
+    return (directory / 'log.txt').read_text().splitlines()
+
+
 def test_tests_of_a_class_share_a_generator_of_seeds(suite):
-    output = suite('''
-        @pytest.mark.lockstep(seeds=(seed for seed in (1, 2)))
-        class TestBoth:
-            def test_a(self, lockstep): pass
-            def test_b(self, lockstep): pass
-    ''', '--collect-only')
-    assert len(re.findall(r'test_[ab]\[seed[12]\]', output)) == 4
+    assert hunts(suite('''
+        @pytest.mark.lockstep(seeds=(seed for seed in [2]), kinds='none')
+        class TestBoth(unittest.TestCase):
+            @pytest.fixture(autouse=True)
+            def connect(self, lockstep): self.cluster = lockstep
+            def test_a(self): put(self.cluster)
+            def test_b(self): put(self.cluster)
+    ''', '-rP')) == [(1, 2), (1, 2)]
 
 
 def test_plugin_needs_no_stash_which_pytest_6_lacks(options):
@@ -86,7 +103,7 @@ def test_each_test_has_a_new_healthy_cluster(suite):
     assert len(passed(suite('''
         @pytest.mark.parametrize('again', range(2))
         def test(lockstep, again):
-            assert lockstep.seed is None and len(lockstep.endpoints) == 3
+            assert len(lockstep.endpoints) == 3
             assert lockstep.urls == ['http://' + endpoint for endpoint in lockstep.endpoints]
             assert not exists(lockstep) and all(put(lockstep) for _ in range(50))
         '''))) == 2
@@ -101,34 +118,107 @@ def test_marker_sets_faults_and_nodes(suite):
         ''')
 
 
-def test_seeds_inject_their_own_faults(suite):
+def test_seeds_run_a_hunt_that_begins_without_faults(suite, tmp_path):
     output = suite('''
-        @pytest.mark.lockstep(seeds=[1, 2, 3, 4, 1], kinds='lose-response')
-        def test(lockstep):
-            print('\\nfailed puts:', [number for number in range(50) if not put(lockstep)])
-        ''', '-s')
-    failures = re.findall(r'^failed puts: \[(.+)\]', output, re.MULTILINE)
-    assert len(failures) == 5 and failures[0] == failures[4] and len(set(failures)) > 1
-    assert 'fault:' not in output, 'a test that passes is silent'
+        @pytest.fixture
+        def failed_puts(lockstep):
+            assert len(lockstep.endpoints) == 5
+            return [number for number in range(20) if not put(lockstep)]
+
+        @pytest.mark.lockstep(seeds=[1], kinds='lose-request', nodes=5, flags=['--prefix', 'a'])
+        def test(failed_puts):
+            log(len(failed_puts))
+        ''')
+    assert logged(tmp_path) == ['0', '1']
+    assert 'fault' not in output, 'a test that passes is silent'
+    assert not list((tmp_path / 'out').iterdir())
 
 
-@pytest.mark.parametrize('arguments, variable, seeds', [
-    ([], '', [0, 7]), ([], '3-4,9', [3, 4, 9]), (['--lockstep-seeds=5'], '3-4', [5])])
-def test_override_replaces_only_declared_seeds(suite, arguments, variable, seeds):
+def test_failure_is_shrunk_and_prints_the_line_that_repeats_it(suite, tmp_path):
     output = suite('''
-        @pytest.mark.lockstep(seeds=[0, 7])
-        def test(lockstep, request):
-            assert request.node.name == f'test[seed{lockstep.seed}]'
+        @pytest.mark.parametrize('name', ['a', "a 'b'::[$c]/\\u00e9"])
+        class TestIt:
+            @pytest.mark.lockstep('lose-request on=read', seeds=range(1, 9), kinds='lose-response', parallel=True)
+            def test(self, lockstep, name):
+                exists(lockstep)
+                assert all([put(lockstep) for _ in range(5)]) or name == 'a', 'a put failed'
+        ''', '-k', 'xe9', code=1)
+    line = repeat_line(output)
+    assert line.count('--fault ') == 1 and 'shrunk to 1 fault' in output and 'a put failed' in output
+    assert '\nlockstep-sim: fault: lose-response on=KV.Put' in output
+    report, = re.findall(r'(?m)^report: (.*)', output)
+    assert Path(report).is_relative_to(tmp_path / 'out') and 'lose-response' in Path(report).read_text()
+    shutil.rmtree(tmp_path / 'out')
+    repeated = run('sh', '-c', line, code=1, cwd='/', env={'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1}).stdout
+    assert 'a put failed' in repeated and re.search(r'(?m)^=* ?1 failed in', repeated)
 
-        def test_healthy(lockstep):
-            assert lockstep.seed is None
-        ''', *arguments, LOCKSTEP_SEEDS=variable)
-    assert passed(output) == [*(f'test[seed{seed}]' for seed in seeds), 'test_healthy']
+
+def test_failure_without_shrinking_also_prints_its_line_and_ends_a_session_with_x(suite):
+    output = suite('''
+        @pytest.mark.lockstep(seeds=[1, 9], kinds='lose-response', flags=['--no-shrink'])
+        def test(lockstep): assert put(lockstep)
+        def test_next(): pass
+        ''', '-x', code=1)
+    assert "--fault 'lose-response" in repeat_line(output) and 'seed 1 failed' in output and not passed(output)
+
+
+def test_child_gets_the_options_but_leaves_the_files_of_its_parent(suite, tmp_path):
+    (tmp_path / 'conftest.py').write_text('def pytest_addoption(parser): parser.addoption("--mine")')
+    (tmp_path / 'other.ini').write_text('[pytest]\npython_functions = check_*\naddopts = --junitxml=junit.xml')
+    output = suite('''
+        def check_before(tmp_path):
+            (tmp_path / 'kept').touch()
+
+        @pytest.mark.lockstep(seeds=[1], kinds='none')
+        def check_hunted(lockstep, request, tmp_path):
+            put(lockstep)
+            log(request.config.option.mine)
+
+        def check_after(tmp_path):
+            assert list(tmp_path.parent.glob('*/kept')) and not os.path.exists('junit.xml')
+            assert not os.path.exists('.pytest_cache/v/cache/nodeids')
+        ''', 'test_it.py', '--mine', 'test_it.py', '-c', 'other.ini', '--basetemp=base', '--lf')
+    assert len(passed(output)) == 3 and logged(tmp_path) == ['test_it.py'] * 2
+
+
+def test_skips_and_expected_failures(suite, tmp_path):
+    output = suite('''
+        pytestmark = pytest.mark.lockstep(seeds=[1], kinds='lose-response', flags=['--no-shrink'])
+
+        @pytest.mark.skip(reason='by marker')
+        def test_marker(lockstep): log('ran')
+        def test_skip(lockstep): pytest.skip('in the child')
+        def test_xfail(lockstep): pytest.xfail('known')
+
+        @pytest.mark.xfail(strict=True, reason='a fault finds it')
+        def test_bug(lockstep): assert put(lockstep)
+        ''', '-rsx')
+    assert '2 skipped, 2 xfailed' in output and not (tmp_path / 'log.txt').exists()
+    assert all(reason in output for reason in ('by marker', 'in the child', 'known', 'a fault finds it'))
+
+
+@pytest.mark.parametrize('body, message', [
+    ('assert not put(lockstep)', 'even without faults'), ('pass', 'made no call'),
+    ('put(lockstep); os._exit(0)', 'did not finish in the child')])
+def test_hunt_needs_a_healthy_run(suite, body, message):
+    marker = "@pytest.mark.lockstep(seeds=[1], kinds='none')"
+    assert message in suite(f'{marker}\ndef test(lockstep): {body}', code=1)
+
+
+@pytest.mark.parametrize('arguments, variable, expected', [
+    ([], '', [(2, 0), (1, 7)]), ([], '3-4', [(2, 3)]), (['--lockstep-seeds=5'], '3-4', [(1, 5)])])
+def test_override_replaces_only_declared_seeds(suite, arguments, variable, expected):
+    output = suite('''
+        @pytest.mark.lockstep(seeds=[7, 0, 1, 7], kinds='none')
+        def test(lockstep): put(lockstep)
+        def test_healthy(lockstep): pass
+        ''', '-rP', *arguments, LOCKSTEP_SEEDS=variable)
+    assert hunts(output) == expected and passed(output) == ['test', 'test_healthy']
 
 
 @pytest.mark.parametrize('seeds', ['x', '5-3', '1,'])
 def test_invalid_override_fails(suite, seeds):
-    output = suite('@pytest.mark.lockstep(seeds=[1])\ndef test(lockstep): pass', code=2, LOCKSTEP_SEEDS=seeds)
+    output = suite('@pytest.mark.lockstep(seeds=[1])\ndef test(lockstep): pass', code=1, LOCKSTEP_SEEDS=seeds)
     assert f'expected seeds such as 7 or 1-20,42, not {seeds!r}' in output
 
 
@@ -211,6 +301,8 @@ def test_only_its_users_need_the_program(suite, tmp_path):
     assert passed(output) == ['test_other'] and 'lockstep-sim is neither beside' in output
 
 
-def test_kill_leaves_no_process(options, tmp_path):
-    (tmp_path / 'test_it.py').write_text(PRELUDE + 'def test(lockstep): print("serving", flush=True); time.sleep(600)')
-    assert_kill_leaves_no_process(*PYTEST, '-s', **options)
+@pytest.mark.parametrize('seeds, sent', [([], signal.SIGKILL), ([1], signal.SIGKILL), ([1], signal.SIGINT)])
+def test_signal_leaves_no_process(options, tmp_path, seeds, sent):
+    (tmp_path / 'test_it.py').write_text(
+        f'{PRELUDE}@pytest.mark.lockstep(seeds={seeds})\ndef test(lockstep): log(); time.sleep(600)')
+    assert_signal_leaves_no_process(*PYTEST, started=tmp_path / 'log.txt', sent=sent, **options)
