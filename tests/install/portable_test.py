@@ -102,7 +102,8 @@ def test_pytest_example(prefix, tmp_path):
     source, (by_entry_point, by_name), assert_output = frameworks_page.example('pytest', 'python')
     (tmp_path / 'test_counter.py').write_text(source)
     # The plugin must find lockstep-sim, which is not in PATH.
-    env = {'PREFIX': prefix, 'PATH': '/usr/bin:/bin', 'LOCKSTEP_SEEDS': '', 'PYTHON': sys.executable}
+    env = {'PREFIX': prefix, 'PATH': '/usr/bin:/bin', 'LOCKSTEP_SEEDS': '', 'PYTHON': sys.executable,
+           'LOCKSTEP_OUT': tmp_path}
     commands = [by_name]
     if prefix.name == 'venv':
         site_packages, = prefix.glob('lib/*/site-packages')
