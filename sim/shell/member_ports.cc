@@ -1,5 +1,6 @@
 #include "sim/shell/member_ports.h"
 
+#include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <future>
@@ -135,6 +136,12 @@ void MemberPorts::PollCancellations() {
       member.front->PollCancellations();
     }
   }
+}
+
+bool MemberPorts::IsConnected(std::uint64_t connection) const {
+  return std::ranges::any_of(members_, [connection](const Member& member) {
+    return member.front != nullptr && member.front->wire().PortsOf(connection).has_value();
+  });
 }
 
 bool MemberPorts::Apply(const ShellFault& fault) {

@@ -50,6 +50,7 @@ class MemberPorts {
   void NoticeStops();
   // Cancels the unary calls whose clients have left. Call it regularly.
   void PollCancellations();
+  bool IsConnected(std::uint64_t connection) const;
   // Returns false if the fault has found no process to pause.
   bool Apply(const ShellFault& fault);
 
