@@ -30,7 +30,7 @@ class ProgramView {
     if (run.output.length) section.append(element('pre', {id: 'output'}, run.output.join('\n')));
     if (run.findings.length) {
       section.append(element('h2', {}, 'Hints and notes'), element('ul', {id: 'findings', class: 'plain'},
-        ...run.findings.map((text) => element('li', {}, element('b', {}, text.slice(0, 5)), text.slice(5)))));
+        ...run.findings.map((text) => element('li', {}, element('b', {}, text.match(/^\w+:/)[0]), text.replace(/^\w+:/, '')))));
     }
     section.append(element('h2', {}, 'Faults'), this.faults(), ...this.clients());
     section.hidden = false;

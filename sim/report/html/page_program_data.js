@@ -90,9 +90,9 @@ class ProgramRun {
     const {story} = this, verdict = story.count - 1;
     this.passed = story.what(verdict) === 'clean';
     const [first, ...lines] = this.passed ? [''] : story.text(verdict).trimEnd().split('\n');
-    const isFindingLine = (line) => /^(hint|note): /.test(line);
+    const isFindingLine = (line) => /^(hint|note|warning): /.test(line);
     this.message = first;
-    this.output = lines.filter((line) => !isFindingLine(line) && !line.startsWith('fault: ')).map((line) => line.replace(/^\| ?/, ''));
+    this.output = lines.filter((line) => !isFindingLine(line) && !/^(fault|message): /.test(line)).map((line) => line.replace(/^\| ?/, ''));
     // A run that passes has its hints only as events.
     const events = story.eventsOfKind(story.KIND.note).filter((i) => isFinding(story, i));
     this.findings = events.length ? events.map((i) => story.text(i)) : lines.filter(isFindingLine);
