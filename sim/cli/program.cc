@@ -118,11 +118,14 @@ class ServeCommandLine {
     controls_ = {
         app->add_subcommand("inject", "Inject a fault into a served cluster"),
         app->add_subcommand("advance", "Advance the clock of a served cluster"),
-        app->add_subcommand("heal", "End the current and planned faults of a served cluster")};
+        app->add_subcommand("heal", "End the current and planned faults of a served cluster"),
+        app->add_subcommand(
+            "settle", "Wait until the faults of a served cluster have had their full effect")};
     controls_[0]
         ->add_option("FAULT", words_, "The fault, as in a plan: crash node=leader for=2")
         ->required();
     controls_[1]->add_option("TIME", words_, "A duration such as 61s")->required();
+    controls_[3]->add_option("LIMIT", words_, "Time after which to fail; default: 5m");
     for (CLI::App* const control : controls_) {
       control->add_option("--url", url_, "URL of the control port")->envname("LOCKSTEP_SIM_URL");
     }

@@ -377,6 +377,9 @@ int Run(const RunCommand& command, const std::string& program) {
     absl::PrintF("warning     %s\n", kNothingChanged);
   }
   PrintUnusedLines(plan, result.faults, result.probes);
+  for (const std::string& warning : result.notices.Warnings()) {
+    absl::PrintF("warning     %s\n", warning);
+  }
   absl::PrintF("verdict     clean\n");
   return kExitClean;
 }

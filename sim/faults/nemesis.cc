@@ -65,7 +65,7 @@ void ActiveFault::TickAfter(Duration delay) const {
 std::vector<FaultKind> Nemesis::BegunKinds() const {
   std::vector<FaultKind> kinds;
   for (const ActiveFault& active : faults_) {
-    if (!RowOf(active.fault.kind).node || active.id != NodeId()) {
+    if (active.has_target()) {
       kinds.push_back(active.fault.kind);
     }
   }
@@ -135,6 +135,24 @@ void Nemesis::EndAll() {
     End(i);
   }
   StartAll();
+}
+
+void Nemesis::EndEndless() {
+  for (const ActiveFault& active : faults_) {
+    if (!IsLasting(active) || active.fault.kind == FaultKind::kWithholdKeepAlives) {
+      continue;
+    }
+    End(active.number);
+    for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
+      const bool keeps_down = RowOf(active.fault.kind).end == nullptr &&
+                              (active.id == NodeId() || active.id == node->number());
+      if (keeps_down && node->may_start()) {
+        node->Start();
+      } else if (keeps_down) {
+        downtime(node->number()) = {};  // it may still be stopping
+      }
+    }
+  }
 }
 
 void Nemesis::Handle(const Event& event) {

@@ -58,6 +58,7 @@ class Nemesis;
 // A fault that has begun. Its address is stable until the run ends.
 struct ActiveFault {
   SimTime now() const { return targets.scheduler.now(); }
+  bool has_target() const { return !RowOf(fault.kind).node || id != NodeId(); }
   // Fault::amount, as a number or in microseconds.
   std::uint64_t Count() const { return static_cast<std::uint64_t>(fault.amount); }
   Duration Time() const { return Microseconds(fault.amount); }
@@ -101,6 +102,8 @@ class Nemesis {
   void End(std::size_t number);
   // Ends the faults that have begun, and starts the nodes. Unlike after Heal(), more faults may follow.
   void EndAll();
+  // Ends the faults that would never end, and starts their nodes. Keep-alives are withheld until their lease expires.
+  void EndEndless();
 
   // Handles kFaultEnd, kFaultTurn (a fault's tick) and kRestart events.
   void Handle(const Event& event);
@@ -118,6 +121,8 @@ class Nemesis {
   // Undoes EndLastingFaults().
   void RepeatLastingFaults();
 
+  // Includes the faults that have ended, and those that found no target.
+  const std::deque<ActiveFault>& faults() const { return faults_; }
   // Returns the kinds of all faults that have begun, in order, except those that found no target.
   std::vector<FaultKind> BegunKinds() const;
 

@@ -8,6 +8,7 @@
 #include <exception>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <sstream>
 #include <stdexcept>
 #include <string_view>
@@ -25,6 +26,7 @@
 #include "sim/hunt/seed_picker.h"
 #include "sim/hunt/shrink.h"
 #include "sim/hunt/shrink_report.h"
+#include "sim/hunt/starved_runs.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/worker_pool.h"
 #include "sim/plan/format/text.h"
@@ -85,8 +87,12 @@ class Hunter {
     }
     Begin();
     DiscardUnfinishedRuns();
-    Search();
-    DiscardUnfinishedRuns();
+    earlier_ = record_.took;
+    watch_ = Stopwatch();
+    do {
+      Search();
+      DiscardUnfinishedRuns();
+    } while (DismissSporadicFailures());
     const bool interrupted = Interrupted();
     const HuntSummary summary{record_,     LookInto(GroupByCause(record_.failures)),
                               options_,    program_,
@@ -164,7 +170,6 @@ class Hunter {
           RecordFile() + " is of a hunt with another --start-seed, --double-check or --beyond");
     }
     record_ = *earlier;
-    to_repeat_.assign(record_.under_way.begin(), record_.under_way.end());
     Say("going on after " + Counted(record_.seeds, "seed") + "\n");
   }
 
@@ -172,25 +177,32 @@ class Hunter {
     WorkerPool pool(
         options_.jobs, options_.seed_time_max,
         [this](std::string_view order) { return RunSeed(order); }, options_.adapts_jobs);
-    earlier_ = record_.took;
-    watch_ = Stopwatch();
+    to_repeat_.assign(record_.under_way.begin(), record_.under_way.end());
+    StarvedRuns starved;
     while (true) {
-      while (pool.HasIdle() && MaySendMore()) {
-        const std::uint64_t seed = NextSeed();
+      // A starved seed is repeated even after the time limit, since it may have found a bug.
+      while (starved.HasRoomIn(pool) && !Interrupted() && !HasEnough() &&
+             (starved.has_waiting() || HasBudget())) {
+        const std::optional<std::uint64_t> again = starved.TakeNext();
+        const std::uint64_t seed = again.has_value() ? *again : NextSeed();
         pool.Order(seed, std::to_string(seed));
       }
       record_.peak_jobs = std::max(record_.peak_jobs, pool.busy_workers());
       // The runs of an external program may have minutes to go.
-      const bool has_enough =
-          options_.external != nullptr && !record_.failures.empty() && !options_.keep_going;
-      if (!pool.Busy() || Interrupted() || has_enough) {
+      if (!pool.Busy() || Interrupted() || (options_.external != nullptr && HasEnough())) {
         break;
       }
       for (WorkerPool::Outcome& outcome : pool.Wait(Milliseconds(200))) {
-        // Ctrl-C also reaches an external program, which then fails.
-        if (options_.external == nullptr || !Interrupted()) {
+        if (options_.external == nullptr) {
           const std::vector<bool> reached = TakeReachedLines(outcome.answer);
           Count(outcome.id, ResultOf(outcome), reached);
+        } else if (Interrupted()) {
+          break;  // Ctrl-C also reaches an external program, which then fails
+        } else if (const RunResult result = ResultOfCommand(outcome);
+                   starved.Defer(outcome.id, result, pool)) {
+          ReportStarved(outcome.id, result);
+        } else {
+          Count(outcome.id, result, {});
         }
       }
       record_.took = earlier_ + watch_.Elapsed();
@@ -200,6 +212,34 @@ class Hunter {
     record_.took = earlier_ + watch_.Elapsed();
     ClearProgress();
     Save(true);
+  }
+
+  void ReportStarved(std::uint64_t seed, const RunResult& result) {
+    record_.starved.insert(seed);
+    options_.external->Discard(seed);
+    ClearProgress();
+    Say(absl::StrFormat("seed %d will be repeated (%s): %s\n", seed,
+                        CauseOf(result.failure.value()), result.starvation));
+  }
+
+  // Investigates the failures that have stopped the search. Returns true if none repeats, so that it continues.
+  bool DismissSporadicFailures() {
+    if (options_.external == nullptr || !HasEnough()) {
+      return false;
+    }
+    to_repeat_.assign(record_.under_way.begin(), record_.under_way.end());
+    for (const HuntFailure& failure : record_.failures) {
+      if (record_.sporadic.contains(failure.seed)) {
+        continue;
+      }
+      if (Interrupted() || !HasBudget() || !InvestigationOf(failure).is_sporadic) {
+        return false;
+      }
+      record_.sporadic.insert(failure.seed);
+      Say(absl::StrFormat("the failure of seed %d does not repeat, so the hunt continues\n",
+                          failure.seed));
+    }
+    return true;
   }
 
   void DiscardUnfinishedRuns() const {
@@ -236,10 +276,11 @@ class Hunter {
     return reached;
   }
 
-  bool MaySendMore() const {
-    if (Interrupted() || (!record_.failures.empty() && !options_.keep_going)) {
-      return false;
-    }
+  bool HasEnough() const {
+    return !options_.keep_going && record_.failures.size() > record_.sporadic.size();
+  }
+
+  bool HasBudget() const {
     if (options_.time.has_value() && earlier_ + watch_.Elapsed() >= *options_.time) {
       return false;
     }
@@ -265,10 +306,14 @@ class Hunter {
       change_.reach_counts = picker_->reach_counts();
       change_.reaching_seeds += std::count(reached.begin(), reached.end(), true) > 0 ? 1 : 0;
     }
-    if (options_.external != nullptr && result.faults == FaultCounts()) {
+    if (options_.external != nullptr &&
+        (result.faults == FaultCounts() || !result.notices.unused.empty())) {
       record_.without_faults.insert(seed);
     }
     if (!result.failure.has_value()) {
+      if (!result.notices.pending.empty()) {
+        record_.pending.insert(seed);
+      }
       return;
     }
     ClearProgress();
@@ -292,14 +337,23 @@ class Hunter {
   std::vector<Finding> LookInto(std::vector<FailureGroup> causes) {
     std::vector<Finding> findings;
     for (FailureGroup& cause : causes) {
+      // Prefers a failure that has repeated, and then one that still may.
+      std::ranges::stable_sort(cause.failures, {}, [this](const HuntFailure& failure) {
+        return record_.sporadic.contains(failure.seed)  ? 2
+               : investigations_.contains(failure.seed) ? 0
+                                                        : 1;
+      });
       Finding finding{.cause = std::move(cause)};
       if (options_.folder.has_value()) {
         finding.folder = *options_.folder + "/" +
                          FolderName(findings.size() + 1, finding.quickest().failure.property);
       }
       if (options_.external != nullptr) {
-        finding.explanation = options_.external->Investigate(
-            finding.quickest().seed, finding.quickest().failure, finding.folder);
+        const Investigation& investigation = InvestigationOf(finding.quickest());
+        finding.explanation = investigation.explanation;
+        if (options_.folder.has_value()) {
+          investigation.save(finding.folder);
+        }
       } else {
         if (options_.application != nullptr && finding.quickest().failure.property == kCrash &&
             !Interrupted()) {
@@ -317,6 +371,13 @@ class Hunter {
       findings.push_back(std::move(finding));
     }
     return findings;
+  }
+
+  const Investigation& InvestigationOf(const HuntFailure& failure) {
+    if (!investigations_.contains(failure.seed)) {
+      investigations_[failure.seed] = options_.external->Investigate(failure.seed, failure.failure);
+    }
+    return investigations_.at(failure.seed);
   }
 
   void Shrink(Finding& finding) {
@@ -398,10 +459,11 @@ class Hunter {
   std::FILE* const people_;
   HuntRecord record_;
   ChangeCoverage change_;
-  std::optional<SeedPicker> picker_;      // if there are changed lines
-  std::vector<std::uint64_t> to_repeat_;  // under way when an earlier session ended
-  Stopwatch watch_;                       // since this process began
-  Duration earlier_;                      // what earlier ones took
+  std::optional<SeedPicker> picker_;                       // if there are changed lines
+  std::vector<std::uint64_t> to_repeat_;                   // under way when an earlier search ended
+  std::map<std::uint64_t, Investigation> investigations_;  // by seed
+  Stopwatch watch_;                                        // since this process began
+  Duration earlier_;                                       // what earlier ones took
   Duration saved_;
   const bool show_progress_ = isatty(STDERR_FILENO) != 0;
   Duration last_progress_;

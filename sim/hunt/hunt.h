@@ -4,6 +4,7 @@
 #define LOCKSTEP_SIM_HUNT_HUNT_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,7 +22,14 @@ struct CallCoverage {
   std::string call;
   std::vector<std::string> tried = {};
   std::vector<std::string> not_triggered = {};  // the run did not repeat that call
+  std::vector<std::string> pending = {};  // the run passed before the fault had its full effect
   std::vector<std::string> untried = {};
+};
+
+struct Investigation {
+  std::string explanation;   // lines for the summary
+  bool is_sporadic = false;  // the failure was run again, and never repeated
+  std::function<void(const std::string& directory)> save = nullptr;  // writes its files
 };
 
 // Takes the place of DrawPlan(), the run and the shrinking in a hunt for the bugs of an external program.
@@ -29,19 +37,17 @@ class ExternalSubject {
  public:
   virtual ~ExternalSubject() = default;
 
-  // Called in a worker process. Must not throw.
+  // Called in a worker process. Must not throw. The unused faults of the result are the generated ones.
   virtual RunResult Run(std::uint64_t seed) const = 0;
   // Removes the files of a run whose result does not count.
   virtual void Discard(std::uint64_t seed) const = 0;
-  // Returns the command line that runs the seed.
-  virtual std::string ToRepeat(std::uint64_t seed) const = 0;
+  // Returns the command line that runs the seed, with those faults that began before `failure`.
+  virtual std::string ToRepeat(std::uint64_t seed, const Failure& failure) const = 0;
   // Returns a text that is equal for hunts with the same command line.
   virtual std::string Identity() const = 0;
   virtual std::vector<CallCoverage> Coverage(const HuntRecord& record) const = 0;
-  // Shrinks a failure if the options say so, and writes its files to `directory` unless that is empty. Returns lines for
-  // the summary.
-  virtual std::string Investigate(std::uint64_t seed, const Failure& failure,
-                                  const std::string& directory) const = 0;
+  // Shrinks a failure if the options say so.
+  virtual Investigation Investigate(std::uint64_t seed, const Failure& failure) const = 0;
 };
 
 struct HuntOptions {

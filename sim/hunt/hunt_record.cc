@@ -109,6 +109,9 @@ std::string WriteRecord(const HuntRecord& record) {
       {"excused", record.excused},
       {"failures", failures},
       {"without_faults", record.without_faults},
+      {"pending", record.pending},
+      {"starved", record.starved},
+      {"sporadic", record.sporadic},
   };
   // What a failure says may hold bytes that are no text.
   return json.dump(1, ' ', false, Json::error_handler_t::replace) + "\n";
@@ -147,6 +150,9 @@ std::optional<HuntRecord> ReadRecord(std::string_view text, std::string* error) 
     }
     json.at("excused").get_to(record.excused);
     record.without_faults = json.value("without_faults", record.without_faults);
+    record.pending = json.value("pending", record.pending);
+    record.starved = json.value("starved", record.starved);
+    record.sporadic = json.value("sporadic", record.sporadic);
     for (const Json& each : json.at("failures")) {
       HuntFailure& failure = record.failures.emplace_back();
       each.at("seed").get_to(failure.seed);

@@ -47,10 +47,16 @@ struct HuntRecord {
   FaultCounts faults{};
   ActionCounts actions{};
   ApplicationCounts application;
-  std::uint64_t excused = 0;               // runs that what a lying disk had lost has ended
-  std::vector<HuntFailure> failures;       // in the order found
-  std::set<std::uint64_t> without_faults;  // seeds of an external program that triggered none
-  unsigned peak_jobs = 0;                  // in this process; not saved
+  std::uint64_t excused = 0;          // runs that what a lying disk had lost has ended
+  std::vector<HuntFailure> failures;  // in the order found
+  unsigned peak_jobs = 0;             // in this process; not saved
+
+  // ---- Seeds of an external program
+
+  std::set<std::uint64_t> without_faults;  // some generated fault never began
+  std::set<std::uint64_t> pending;         // they passed while a fault was pending
+  std::set<std::uint64_t> starved;   // they were repeated, because they failed on a starved host
+  std::set<std::uint64_t> sporadic;  // their failures did not repeat
 
   // `seed`, which was under way, is done.
   void Count(std::uint64_t seed, const RunResult& result);

@@ -20,6 +20,7 @@
 #include "sim/hunt/subject.h"
 #include "sim/hunt/worker_pool.h"
 #include "sim/plan/generate/draw.h"
+#include "sim/program/program.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/actions.h"
 
@@ -151,16 +152,18 @@ unsigned JobsOf(const HuntRecord& record, const HuntOptions& options) {
 void PrintCallCoverage(const std::vector<CallCoverage>& calls, bool in_detail, std::string& text) {
   std::size_t tried = 0;
   std::size_t not_triggered = 0;
+  std::size_t pending = 0;
   std::size_t untried = 0;
   std::string details;
   for (const CallCoverage& call : calls) {
     tried += call.tried.size();
     not_triggered += call.not_triggered.size();
+    pending += call.pending.size();
     untried += call.untried.size();
     details += "  " + call.call + "\n";
     for (const auto& [label, kinds] :
          {std::pair("tried", &call.tried), std::pair("not triggered", &call.not_triggered),
-          std::pair("untried", &call.untried)}) {
+          std::pair("still pending", &call.pending), std::pair("untried", &call.untried)}) {
       if (!kinds->empty()) {
         absl::StrAppendFormat(&details, "    %s: %s\n", label, absl::StrJoin(*kinds, ", "));
       }
@@ -168,11 +171,29 @@ void PrintCallCoverage(const std::vector<CallCoverage>& calls, bool in_detail, s
   }
   if (!calls.empty()) {
     absl::StrAppendFormat(
-        &text, "single faults: %d of %d tried, at %s%s%s\n", tried, tried + not_triggered + untried,
-        Counted(calls.size(), "distinct call"),
+        &text, "single faults: %d of %d tried, at %s%s%s%s\n", tried,
+        tried + not_triggered + pending + untried, Counted(calls.size(), "distinct call"),
         not_triggered == 0 ? "" : absl::StrFormat("; %d not triggered", not_triggered),
+        pending == 0 ? "" : absl::StrFormat("; %d still pending", pending),
         in_detail ? "" : "; --probes lists them");
     text += in_detail ? details : "";
+  }
+}
+
+void PrintDoubtfulSeeds(const HuntRecord& record, std::string& text) {
+  if (!record.pending.empty()) {
+    absl::StrAppendFormat(
+        &text, "warning: %s passed while a fault was pending, which does not count as tried; %s\n",
+        Counted(record.pending.size(), "seed"), kSettleAdvice);
+  }
+  if (!record.starved.empty()) {
+    const auto failed = std::ranges::count_if(record.failures, [&](const HuntFailure& failure) {
+      return record.starved.contains(failure.seed);
+    });
+    absl::StrAppendFormat(&text,
+                          "warning: repeated %s that failed while the host was starved, and %d "
+                          "failed again; use fewer --jobs, or an idle machine\n",
+                          Counted(record.starved.size(), "seed"), failed);
   }
 }
 
@@ -212,11 +233,16 @@ void PrintFinding(const Finding& finding, const HuntOptions& options, const std:
     return failure.text.substr(0, failure.text.find('\n')) + "\n";
   };
   text += "  " + verdict(quickest.failure);
+  for (const char* const start : {kMessageLine, "\nhint: ", kStarvationLine}) {
+    if (const std::string rest = ProgramLineOf(quickest.failure, start); !rest.empty()) {
+      absl::StrAppend(&text, "  ", start + 1, rest, "\n");
+    }
+  }
   // A process that crashed has not reported its events.
   absl::StrAppendFormat(&text, "  quickest with seed %d%s\n", quickest.seed,
                         quickest.events == 0 ? "" : ", after " + Counted(quickest.events, "event"));
   text += "  to repeat: " + to_repeat + "\n";
-  if (quickest.failure.property == kCrash) {
+  if (quickest.failure.property == kCrash && options.external == nullptr) {
     text += "  to see where: gdb -ex run --args " + to_repeat + "\n";
   }
   text += finding.explanation;
@@ -269,7 +295,7 @@ std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
                      const std::string& program) {
   if (options.external != nullptr) {
-    return options.external->ToRepeat(failure.seed);
+    return options.external->ToRepeat(failure.seed, failure.failure);
   }
   return program + " run --" + NameOf(failure, options) +
          (failure.failure.property == kDeterminism ? " --double-check" : "");
@@ -313,6 +339,7 @@ std::string HuntSummary::Text() const {
                           any ? DescribeCounts(FaultsOf(record), in_detail, /*with_zeros=*/false)
                               : "none; no request triggered one");
     PrintCallCoverage(options.external->Coverage(record), in_detail, text);
+    PrintDoubtfulSeeds(record, text);
   } else {
     absl::StrAppendFormat(&text, "simulated time %.0f s, %.0f x real time per job\n",
                           InSeconds(record.simulated), InSeconds(record.simulated) / work);
@@ -419,11 +446,14 @@ std::string HuntSummary::JsonLine() const {
     json["application"] = counts;
   }
   if (options.external != nullptr) {
+    json["pending_seeds"] = record.pending;
+    json["starved_seeds"] = record.starved;
     json["calls"] = Json::array();
     for (const CallCoverage& call : options.external->Coverage(record)) {
       json["calls"].push_back({{"call", call.call},
                                {"tried", call.tried},
                                {"not_triggered", call.not_triggered},
+                               {"pending", call.pending},
                                {"untried", call.untried}});
     }
   }

@@ -37,8 +37,11 @@ std::string JunitCase(const Finding& finding, const HuntSummary& summary) {
       failure.text, "\n\nfailed in ", Counted(finding.cause.failures.size(), "seed"),
       "\nto repeat: ", ToRepeat(finding.quickest(), summary.options, summary.program), "\n",
       finding.explanation, finding.folder.empty() ? "" : "artifacts: ", finding.folder);
+  const auto causes_in_test = std::ranges::count(summary.findings, test, [](const Finding& each) {
+    return FailedTestOf(each.quickest().failure);
+  });
   return JunitCase(
-      test.empty() ? finding.cause.text : test,
+      test.empty() || causes_in_test > 1 ? finding.cause.text : test,
       absl::StrFormat(R"(<failure type="%s" message="%s">%s</failure>)", XmlText(failure.property),
                       XmlText(failure.text.substr(0, failure.text.find('\n'))), XmlText(details)));
 }

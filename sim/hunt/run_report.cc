@@ -4,8 +4,10 @@
 #include <cstring>
 #include <exception>
 #include <nlohmann/json.hpp>
+#include <regex>
 #include <type_traits>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/hunt/application_report.h"
 #include "sim/program/program.h"
@@ -14,7 +16,7 @@ namespace lockstep::sim {
 namespace {
 
 // Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes, a line of JSON about
-// the application and, if the run failed, 'E' (excused) or 'F', the property, a zero byte and the text. Writer
+// the application or external program and, if the run failed, 'E' (excused) or 'F', the property, a zero byte and the text. Writer
 // and reader are the same program.
 template <class Result, class Visit>
 void VisitFixedFields(Result& result, const Visit& visit) {
@@ -46,6 +48,13 @@ std::string WriteReport(const RunResult& result) {
   for (const ClientOutage& outage : result.outages) {
     json["outages"].push_back({outage.client, outage.from_ms, outage.to_ms});
   }
+  for (const auto& [name, notices] : {std::pair("pending", &result.notices.pending),
+                                      std::pair("unused", &result.notices.unused)}) {
+    for (const FaultNotice& notice : *notices) {
+      json[name].push_back(nlohmann::ordered_json::array({notice.fault, notice.reason}));
+    }
+  }
+  json["starvation"] = result.starvation;
   report += json.dump() + '\n';
   const bool excused = result.excused.has_value();
   if (const std::optional<Failure>& failure = excused ? result.excused : result.failure) {
@@ -68,6 +77,13 @@ RunResult ReadReport(std::string_view report) {
     result.outages.push_back({outage.at(0).get<std::uint64_t>(), outage.at(1).get<std::int64_t>(),
                               outage.at(2).get<std::int64_t>()});
   }
+  for (const auto& [name, notices] : {std::pair("pending", &result.notices.pending),
+                                      std::pair("unused", &result.notices.unused)}) {
+    for (const auto& notice : json[name]) {
+      notices->push_back({notice.at(0).get<std::string>(), notice.at(1).get<std::string>()});
+    }
+  }
+  json.at("starvation").get_to(result.starvation);
   report.remove_prefix(line.size() + 1);
   if (!report.empty()) {
     const std::size_t end = report.find('\0');
@@ -95,6 +111,14 @@ RunResult ResultOf(const WorkerPool::Outcome& outcome) {
                              : Failure{kHang, outcome.death}};
 }
 
+RunResult ResultOfCommand(const WorkerPool::Outcome& outcome) {
+  if (outcome.fate == WorkerPool::Fate::kCrashed) {
+    return {.failure = Failure{kCrash, "the process of lockstep-sim crashed (" + outcome.death +
+                                           "), not that of the command"}};
+  }
+  return ResultOf(outcome);
+}
+
 std::string FailedTestOf(const Failure& failure) {
   const std::string verdict = failure.text.substr(0, failure.text.find('\n'));
   const std::size_t at = verdict.find(kFirstFailedTest);
@@ -104,6 +128,37 @@ std::string FailedTestOf(const Failure& failure) {
 }
 
 std::string CauseOf(const Failure& failure) {
+  const std::string message = MessagePatternOf(failure);
+  const std::string hint = HintKindOf(failure);
+  return absl::StrCat(CoarseCauseOf(failure), message.empty() ? "" : "; ", message,
+                      hint.empty() ? "" : "; hint: ", hint);
+}
+
+std::string MessagePatternOf(const Failure& failure) {
+  static const std::regex quoted(R"("(?:[^"\\]|\\.)*"|\B'[^']*'\B|\bb'[^']*')");
+  static const std::regex listed(R"([\[{].*[\]}]|[\[{].*)");
+  // A word with a digit, or a hexadecimal ID without one.
+  static const std::regex number(R"([\w.:/+-]*\d[\w.:/+-]*|\b[a-f]{8,}\b)");
+  const std::string message = ProgramLineOf(failure, kMessageLine);
+  return std::regex_replace(
+      std::regex_replace(std::regex_replace(message, quoted, "*"), listed, "*"), number, "N");
+}
+
+std::string HintKindOf(const Failure& failure) {
+  const std::string hint = ProgramLineOf(failure, "\nhint: ");
+  return hint.substr(0, hint.find(':'));
+}
+
+std::string ProgramLineOf(const Failure& failure, const std::string& start) {
+  const std::size_t at = failure.text.find(start);
+  if (failure.property != kProgramFailed || at == std::string::npos) {
+    return "";
+  }
+  const std::string rest = failure.text.substr(at + start.size());
+  return rest.substr(0, rest.find('\n'));
+}
+
+std::string CoarseCauseOf(const Failure& failure) {
   if (const std::string test = FailedTestOf(failure); !test.empty()) {
     return failure.property + ": " + test;
   }

@@ -31,17 +31,31 @@ RunResult RunGuarded(const RunFunction& run, const Plan& plan, const RunOptions&
 
 // What an order to a worker led to: its report, or a failure that says how the worker died.
 RunResult ResultOf(const WorkerPool::Outcome& outcome);
+// Likewise for a worker that runs the user's command, whose own crash is no crash of the worker.
+RunResult ResultOfCommand(const WorkerPool::Outcome& outcome);
 
 // The properties that a worker's death breaks.
 inline constexpr char kCrash[] = "crash";
 inline constexpr char kHang[] = "hang";
 
+// Begins the line of a failure's text that has RunResult::starvation.
+inline constexpr char kStarvationLine[] = "\nwarning: the host starved ";
+
 // Returns the test that an external program reported as the first to fail, or "".
 std::string FailedTestOf(const Failure& failure);
 
+// Returns the rest of the first line after `start`, such as "\nhint: ", in the failure of an external program, or "".
+std::string ProgramLineOf(const Failure& failure, const std::string& start);
+
 // What is broken and where, the same for all failures that look alike: the property and the text
-// without what differs between runs, its numbers and quoted values; or else the failed test. One line.
+// without what differs between runs, its numbers and quoted values; or else the failed test. For an external
+// program, also its message and its hint. One line.
 std::string CauseOf(const Failure& failure);
+// The cause without an external program's message and hint.
+std::string CoarseCauseOf(const Failure& failure);
+// An external program's message without its values, and the kind of its first hint. Each is "" if there is none.
+std::string MessagePatternOf(const Failure& failure);
+std::string HintKindOf(const Failure& failure);
 
 // Whether two failures are of one kind: the same property is broken and, since all assertions are
 // one property, the same assertion failed.

@@ -39,6 +39,7 @@ struct ProgramInput {
     kRestore,  // `fault` has returned the cluster to this moment; the inputs in between are dropped
     kRestart,  // the program has stopped the cluster, and starts it again
     kIdle,     // only time has passed
+    kSettle,   // the program cancels planned faults, and ends endless ones
   };
   bool begins_call() const { return kind == Kind::kCall || kind == Kind::kOpen; }
   bool has_fault() const { return kind == Kind::kInject || kind == Kind::kRestore; }

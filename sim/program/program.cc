@@ -72,6 +72,11 @@ void Program::Handle(const ProgramInput& input) {
   Pump(call);
 }
 
+bool Program::IsOpen(std::uint64_t call) const {
+  const auto found = calls_.find(call);
+  return found != calls_.end() && !found->second->has_ended;
+}
+
 void Program::Begin(const ProgramInput& input) {
   Call& call = *(calls_[input.call] = std::make_unique<Call>(input, world_));
   last_call_ = call.traced.number;
@@ -107,6 +112,9 @@ void Program::Send(Call& call, const std::string& request) {
   const RequestInfo info = Observe(call, request);
   call.requests.push_back(request);
   call.lease = info.lease;
+  if (info.is_keep_alive()) {
+    lease_holders_[info.lease] = {call.head.connection, call.head.call, world_.scheduler.now()};
+  }
   BeginTriggeredFaults(call, info);
   for (const auto& [fault, lease] : withheld_) {
     if (info.is_keep_alive() && lease.value == static_cast<std::uint64_t>(info.lease)) {
@@ -198,8 +206,9 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
   if (response.has_value()) {
     trace_.Add(response->size());
     if (call.head.method.ends_with("/LeaseGrant")) {
-      clients_.Link(call.head.connection,
-                    ParseAs<etcdserverpb::LeaseGrantResponse>(*response).id());
+      const std::int64_t lease = ParseAs<etcdserverpb::LeaseGrantResponse>(*response).id();
+      clients_.Link(call.head.connection, lease);
+      lease_holders_[lease] = {call.head.connection};
     }
     write_hints_.Received(number, *response);
     watch_hints_.Received(number, *response);
@@ -260,7 +269,7 @@ void Program::RecordClients() {
   }
 }
 
-void Program::Exit(const std::string& failure) {
+void Program::Exit(const std::string& failure, const std::vector<std::string>& warnings) {
   if (world_.recorder.on()) {
     RecordClients();
   }
@@ -282,6 +291,12 @@ void Program::Exit(const std::string& failure) {
           {.kind = story::Kind::kNote, .what = kind, .client = 0, .text = log_.back()});
     }
   }
+  std::vector<std::string> lines = log_;
+  for (const std::string& warning : warnings) {
+    lines.push_back("warning: " + warning);
+    world_.recorder.Record(
+        {.kind = story::Kind::kNote, .what = "note", .client = 0, .text = lines.back()});
+  }
   const std::vector<Hint>& findings = hints.empty() ? found.notes : hints;
   if (failure.empty() && (hints.empty() || !world_.plan.recording.fails_on_hints)) {
     return;
@@ -299,7 +314,7 @@ void Program::Exit(const std::string& failure) {
   std::string text =
       failure.empty() ? hints.front().text.substr(0, hints.front().text.find(':')) : failure;
   text.insert(std::min(text.find('\n'), text.size()),
-              log_.empty() ? "" : "\n" + absl::StrJoin(log_, "\n"));
+              lines.empty() ? "" : "\n" + absl::StrJoin(lines, "\n"));
   throw Violation::OfApplication(failure.empty() ? kProgramHint : kProgramFailed, text, evidence);
 }
 

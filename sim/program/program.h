@@ -29,6 +29,10 @@ inline constexpr char kProgramFailed[] = "command";
 inline constexpr char kProgramHint[] = "hint";
 // Precedes a test's name at the end of a failure's first line.
 inline constexpr char kFirstFailedTest[] = "; the first failed test is ";
+// Begins the line of a failure's text that has the command's own message.
+inline constexpr char kMessageLine[] = "\nmessage: ";
+// The reason for which a fault never began, after `heal` or `settle`.
+inline constexpr char kFaultCanceled[] = "heal or settle canceled it";
 
 // A healthy cluster has applied the command of a fault, such as a compaction, after half of this time.
 inline constexpr Duration kFaultEffectTime = Milliseconds(10);
@@ -51,6 +55,13 @@ struct ShellFault {
   std::uint64_t connection = 0;
 };
 
+// The connection that has granted a lease, or sent its latest keep-alive.
+struct LeaseHolder {
+  std::uint64_t connection = 0;
+  std::uint64_t keep_alive_call = 0;  // 0: there was no keep-alive
+  SimTime keep_alive_time = {};
+};
+
 class Program {
  public:
   // REQUIRES: `world` and `trace` outlive this.
@@ -61,17 +72,24 @@ class Program {
 
   // Handles an input that belongs to a call. Ignores it if the call has ended.
   void Handle(const ProgramInput& input);
-  // Throws Violation if `failure` is not empty, or if there is a hint and the plan says so.
-  void Exit(const std::string& failure);
+  // Throws Violation if `failure` is not empty, or if there is a hint and the plan says so. Its text includes `warnings`.
+  void Exit(const std::string& failure, const std::vector<std::string>& warnings);
   const story::OperationCounts& counts() const { return counts_; }
   const std::vector<SeenRequest>& requests() const { return requests_; }
+  // By lease ID. Includes leases that have ended.
+  const std::map<std::int64_t, LeaseHolder>& lease_holders() const { return lease_holders_; }
+  bool IsOpen(std::uint64_t call) const;
   std::function<void(ProgramOutput)> on_output = [](const ProgramOutput&) {};
   std::function<void(const ShellFault&)> on_shell_fault = [](const ShellFault&) {};
 
   // Begins `fault` at the request that its trigger names, counted from now. Without a trigger, that is the next write.
   void Arm(const Fault& fault) { armed_.push_back({fault}); }
-  void Disarm() { armed_.clear(); }
+  void Disarm();
   void Disarm(const Fault& fault);
+  // Returns why a fault that has not begun has missed its request, or "" if it was never armed.
+  std::string WhyUnused(const Fault& fault) const;
+  // Returns what the program has yet to feel of the fault with this number, or "".
+  std::string WhyPending(std::size_t fault, bool has_ended) const;
   // Must be called when any fault begins.
   void FaultBegins(const Fault& fault, const std::string& description);
   // A line for each fault that has begun, with the request that it met, and after Exit() one for each hint.
@@ -107,6 +125,9 @@ class Program {
   struct Armed {
     Fault fault;
     std::uint64_t matches = 0;
+    bool is_canceled = false;
+
+    bool has_met_request() const { return matches == fault.request.value_or(RequestTrigger()).nth; }
   };
 
   void Begin(const ProgramInput& input);
@@ -137,6 +158,7 @@ class Program {
   Call* triggering_ = nullptr;
   std::set<std::size_t> watch_holds_;
   std::map<std::size_t, LeaseId> withheld_;  // by fault
+  std::map<std::int64_t, LeaseHolder> lease_holders_;
   std::set<std::string> tokens_;
   std::set<std::string> expired_tokens_;
 

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "sim/program/call.h"
 #include "sim/program/program.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
@@ -30,17 +31,25 @@ std::vector<LeaseId> LeasesByOldestKey(const ModelStore& store) {
   return leases;
 }
 
+bool NeedsLease(FaultKind kind) {
+  using enum FaultKind;
+  return kind == kExpireLease || kind == kRevokeLease || kind == kWithholdKeepAlives;
+}
+
+// An input line has no field for Fault::at.
+bool IsSameFault(Fault one, const Fault& other) {
+  one.at = other.at;
+  return one == other;
+}
+
 }  // namespace
 
 void Program::BeginTriggeredFaults(Call& call, const RequestInfo& request) {
   std::vector<Fault> due;
-  std::erase_if(armed_, [](const Armed& armed) {
-    return armed.matches == armed.fault.request.value_or(RequestTrigger()).nth;
-  });
   for (Armed& armed : armed_) {
     const RequestTrigger trigger = armed.fault.request.value_or(RequestTrigger());
     const bool counts =
-        request.Matches(trigger) &&
+        !armed.is_canceled && !armed.has_met_request() && request.Matches(trigger) &&
         (!trigger.after || std::ranges::count(begun_, *trigger.after, &Fault::kind) != 0);
     if (counts && ++armed.matches == trigger.nth) {
       due.push_back(armed.fault);
@@ -55,23 +64,54 @@ void Program::BeginTriggeredFaults(Call& call, const RequestInfo& request) {
   triggering_ = nullptr;
 }
 
+void Program::Disarm() {
+  for (Armed& armed : armed_) {
+    armed.is_canceled = true;
+  }
+}
+
 void Program::Disarm(const Fault& fault) {
-  // An input line has no field for Fault::at.
-  std::erase_if(armed_, [&](const Armed& armed) {
-    Fault other = armed.fault;
-    other.at = fault.at;
-    return other == fault;
+  std::erase_if(armed_, [&](const Armed& armed) { return IsSameFault(armed.fault, fault); });
+}
+
+std::string Program::WhyUnused(const Fault& fault) const {
+  const auto armed = std::find_if(armed_.rbegin(), armed_.rend(), [&](const Armed& each) {
+    return IsSameFault(each.fault, fault);
   });
+  if (armed == armed_.rend()) {
+    return "";
+  }
+  if (armed->has_met_request()) {
+    return fault.kind == FaultKind::kExpireToken ? "no token was in use at its request"
+           : NeedsLease(fault.kind)              ? "there was no such lease at its request"
+                                                 : "there was no leader at its request";
+  }
+  const std::string matches =
+      armed->matches == 0 ? "no request matched"
+                          : absl::StrCat("only ", Counted(armed->matches, "request"), " matched");
+  return armed->is_canceled ? absl::StrCat(matches, " before ", kFaultCanceled) : matches;
+}
+
+std::string Program::WhyPending(std::size_t fault, bool has_ended) const {
+  const auto withheld = withheld_.find(fault);
+  if (!has_ended && withheld != withheld_.end() &&
+      world_.judge.reference().store().leases().contains(withheld->second)) {
+    return "its lease had not expired";
+  }
+  const bool holds_request = std::ranges::any_of(calls_, [fault](const auto& each) {
+    return each.second->is_unary() && each.second->holds.contains(fault);
+  });
+  return holds_request                              ? "its delayed request had not arrived"
+         : has_ended || withheld != withheld_.end() ? ""
+                                                    : "it was still in effect";
 }
 
 bool Program::HasTarget(const Fault& fault) const {
-  using enum FaultKind;
-  const FaultKind kind = fault.kind;
-  if (kind == kExpireLease || kind == kRevokeLease || kind == kWithholdKeepAlives) {
+  if (NeedsLease(fault.kind)) {
     return std::cmp_greater_equal(world_.judge.reference().store().leases().size(),
                                   std::max<std::int64_t>(fault.amount, 1));
   }
-  return kind != kExpireToken || !tokens_.empty();
+  return fault.kind != FaultKind::kExpireToken || !tokens_.empty();
 }
 
 void Program::FaultBegins(const Fault& fault, const std::string& description) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <stdexcept>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -18,19 +19,22 @@
 #include "sim/shell/fault_shrinker.h"
 #include "sim/shell/front.h"
 #include "sim/shell/serve.h"
+#include "sim/shell/unused_faults.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
 std::string DescribeRate(const ShrunkFaults& shrunk) {
-  return absl::StrCat(shrunk.runs == 0
-                          ? "did not finish again"
-                          : absl::StrCat("failed in ", shrunk.failures, " of ",
-                                         Counted(static_cast<std::uint64_t>(shrunk.runs), "run")),
-                      shrunk.is_complete ? ""
-                      : Interrupted()    ? "; interrupted"
-                                         : "; stopped early, see --shrink-time");
+  return absl::StrCat(
+      shrunk.runs == 0 ? "did not finish again"
+                       : absl::StrCat("failed in ", shrunk.failures, " of ",
+                                      Counted(static_cast<std::uint64_t>(shrunk.runs), "run")),
+      shrunk.starved == 0 ? ""
+                          : absl::StrCat("; ignored ", shrunk.starved, " that the host starved"),
+      shrunk.is_complete ? ""
+      : Interrupted()    ? "; interrupted"
+                         : "; stopped early, see --shrink-time");
 }
 
 class CommandSubject final : public ExternalSubject {
@@ -44,13 +48,11 @@ class CommandSubject final : public ExternalSubject {
         program_(program) {}
 
   RunResult Run(std::uint64_t seed) const override {
-    LiveResult result = runner_.RunInWorker(FaultsOf(seed));
+    LiveResult result =
+        runner_.RunInWorker(FaultsOf(seed), hunt_.folder ? SeedDirectory(seed) : "");
     if (!result.run.failure.has_value()) {
-      for (const std::string& line : result.log) {
-        if (!line.starts_with("fault: ")) {
-          absl::FPrintF(stderr, "%s", absl::StrCat("seed ", seed, ": ", line, "\n"));
-        }
-      }
+      PrintLog(seed, result);
+      Discard(seed);
     } else if (hunt_.folder.has_value() && result.run.failure->property != kCrash) {
       try {
         Save(result, SeedDirectory(seed));
@@ -58,17 +60,19 @@ class CommandSubject final : public ExternalSubject {
         result.run.failure->text += std::string("\nnot saved: ") + error.what();
       }
     }
+    result.run.notices.unused = GeneratedAmong(result.run.notices.unused, GeneratedFor(seed));
     return result.run;
   }
 
   void Discard(std::uint64_t seed) const override {
     if (hunt_.folder.has_value()) {
-      std::filesystem::remove_all(SeedDirectory(seed));
+      std::error_code ignored;
+      std::filesystem::remove_all(SeedDirectory(seed), ignored);
     }
   }
 
-  std::string ToRepeat(std::uint64_t seed) const override {
-    return CommandLine(FaultsOf(seed), command_.timeout.has_value());
+  std::string ToRepeat(std::uint64_t seed, const Failure& failure) const override {
+    return CommandLine(BegunFaults(FaultsOf(seed), failure), command_.timeout.has_value());
   }
 
   std::string Identity() const override {
@@ -90,6 +94,7 @@ class CommandSubject final : public ExternalSubject {
         if (DescribeRequests(fault.request.value()) == call.call) {
           (!is_done                               ? call.untried
            : record.without_faults.contains(seed) ? call.not_triggered
+           : record.pending.contains(seed)        ? call.pending
                                                   : call.tried)
               .emplace_back(RowOf(fault.kind).name);
         }
@@ -101,8 +106,7 @@ class CommandSubject final : public ExternalSubject {
     return calls;
   }
 
-  std::string Investigate(std::uint64_t seed, const Failure& failure,
-                          const std::string& directory) const override {
+  Investigation Investigate(std::uint64_t seed, const Failure& failure) const override {
     const bool shrinks =
         hunt_.shrink && !Interrupted() && failure.property != kCrash && failure.property != kHang;
     ShrunkFaults shrunk;
@@ -111,32 +115,61 @@ class CommandSubject final : public ExternalSubject {
       shrunk = ShrinkFaults(runner_, FaultsOf(seed), failure, hunt_.shrink_time);
     }
     if (!shrunk.failed_run.has_value()) {
-      if (!directory.empty() && std::filesystem::exists(SeedDirectory(seed))) {
-        std::filesystem::copy(SeedDirectory(seed), directory,
-                              std::filesystem::copy_options::recursive |
-                                  std::filesystem::copy_options::overwrite_existing);
-      }
-      return shrinks ? "  not shrunk: when repeated, it " + DescribeRate(shrunk) + "\n" : "";
+      return {.explanation =
+                  shrinks ? "  not shrunk: when repeated, it " + DescribeRate(shrunk) + "\n" : "",
+              .is_sporadic = shrunk.runs > 0,
+              .save = [this, seed](const std::string& directory) { CopySeed(seed, directory); }};
     }
-    if (!directory.empty()) {
-      Save(*shrunk.failed_run, directory);
-    }
-    return absl::StrCat(
-        "  shrunk to ", Counted(shrunk.faults.size(), "fault"), ", and ", DescribeRate(shrunk),
-        ":\n    ",
-        CommandLine(shrunk.faults,
-                    command_.timeout || shrunk.failed_run->exit_code == kExitTimedOut),
-        "\n    ", absl::StrReplaceAll(shrunk.failed_run->run.failure->text, {{"\n", "\n    "}}),
-        "\n");
+    const Failure& again = shrunk.failed_run->run.failure.value();
+    const std::vector<Fault> faults = BegunFaults(shrunk.faults, again);
+    return {
+        .explanation = absl::StrCat(
+            "  shrunk to ", Counted(faults.size(), "fault"), ", and ", DescribeRate(shrunk),
+            ":\n    ",
+            CommandLine(faults, command_.timeout || shrunk.failed_run->exit_code == kExitTimedOut),
+            "\n    ", absl::StrReplaceAll(again.text, {{"\n", "\n    "}}), "\n"),
+        .save = [this, run = *shrunk.failed_run](const std::string& directory) {
+          Save(run, directory);
+        }};
   }
 
  private:
+  std::vector<Fault> GeneratedFor(std::uint64_t seed) const {
+    return seed >= 1 && seed <= singles_.size() ? std::vector{singles_[seed - 1]}
+                                                : DrawProgramFaults(seed, profile_, generation_);
+  }
+
   std::vector<Fault> FaultsOf(std::uint64_t seed) const {
-    std::vector<Fault> faults = seed >= 1 && seed <= singles_.size()
-                                    ? std::vector{singles_[seed - 1]}
-                                    : DrawProgramFaults(seed, profile_, generation_);
+    std::vector<Fault> faults = GeneratedFor(seed);
     faults.insert(faults.end(), given_.begin(), given_.end());
     return faults;
+  }
+
+  // Prints the hints of a seed that has passed, and the faults that it has not tried.
+  static void PrintLog(std::uint64_t seed, const LiveResult& result) {
+    std::vector<std::string> lines = result.log;
+    std::erase_if(lines, [](const std::string& line) { return line.starts_with("fault: "); });
+    for (const auto& [label, notices] : {std::pair("still pending: ", &result.run.notices.pending),
+                                         std::pair("never began: ", &result.run.notices.unused)}) {
+      if (!notices->empty()) {
+        lines.push_back(
+            label + absl::StrJoin(*notices, ", ", [](std::string* to, const FaultNotice& notice) {
+              absl::StrAppend(to, "'", notice.fault, "'");
+            }));
+      }
+    }
+    for (const std::string& line : lines) {
+      absl::FPrintF(stderr, "%s", absl::StrCat("seed ", seed, ": ", line, "\n"));
+    }
+  }
+
+  void CopySeed(std::uint64_t seed, const std::string& directory) const {
+    std::filesystem::create_directories(directory);
+    if (std::filesystem::exists(SeedDirectory(seed))) {
+      std::filesystem::copy(SeedDirectory(seed), directory,
+                            std::filesystem::copy_options::recursive |
+                                std::filesystem::copy_options::overwrite_existing);
+    }
   }
 
   std::string SeedDirectory(std::uint64_t seed) const {

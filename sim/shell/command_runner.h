@@ -26,22 +26,25 @@ class CommandRunner {
   CommandRunner(const ServeCommand& command, HuntOptions* hunt);
 
   // Runs the command without faults, and derives the timeout of later runs. Throws std::runtime_error unless it passes
-  // and makes a call.
+  // and makes a call, and unless the faults that the user has given or injected begin when no other does.
   ProgramProfile RunHealthy();
   Duration timeout() const { return timeout_; }
   ProgramPlanOptions plan_options() const;
 
-  // Runs the command once. REQUIRES: this is a worker process.
-  LiveResult RunInWorker(const Faults& faults) const;
+  // Runs the command once. Unless `directory` is empty, a crash of this process leaves the recording so far and a stack
+  // trace in it. REQUIRES: this is a worker process.
+  LiveResult RunInWorker(const Faults& faults, const std::string& directory = "") const;
 
   // Runs the command with each set of faults, as many at once as the hunt allows. Passes each result and its index to
   // `done`, and abandons the other runs once that or `may_continue` returns false. Of a run that passes, the result has only `run`.
+  // A run that fails on a starved host is first repeated (StarvedRuns).
   void RunAll(const std::vector<Faults>& sets,
               const std::function<bool(std::size_t, LiveResult)>& done,
               const std::function<bool()>& may_continue) const;
 
  private:
-  LiveResult Run(const Plan& plan) const;
+  LiveResult Run(const Plan& plan, const std::string& directory = "") const;
+  void CheckGivenFaults() const;
 
   const ServeCommand& command_;
   const HuntOptions& hunt_;

@@ -70,7 +70,7 @@ ControlPort::ControlPort(std::unique_ptr<server::Listener> listener, Handler han
     : listener_(std::move(listener)) {
   server::HttpApi api{.body_bytes_max = 64 << 10};
   api.serves = [](const std::string& path) {
-    return path == "/inject" || path == "/advance" || path == "/heal";
+    return path == "/inject" || path == "/advance" || path == "/heal" || path == "/settle";
   };
   api.serve = [handler = std::move(handler)](const server::HttpRequest& request,
                                              std::function<void()> wake) {

@@ -16,7 +16,7 @@ class ControlPort {
  public:
   // Sends the response: success if `error` is empty. Any thread may call it, once.
   using Respond = std::function<void(const std::string& error)>;
-  // Called on the port's thread, with "inject", "advance" or "heal", and the request's body. Must not block.
+  // Called on the port's thread, with "inject", "advance", "heal" or "settle", and the request's body. Must not block.
   using Handler = std::function<void(std::string verb, std::string argument, Respond respond)>;
 
   // Throws std::runtime_error if it cannot listen.

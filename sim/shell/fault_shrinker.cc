@@ -9,6 +9,7 @@
 #include "sim/faults/faults.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/program/hints.h"
+#include "sim/shell/unused_faults.h"
 
 namespace lockstep::sim {
 namespace {
@@ -22,15 +23,6 @@ constexpr std::size_t kRunsPerVariant = 5;
 constexpr std::int64_t kRanksMax = 3;
 
 bool HasHint(const Failure& failure) { return absl::StrContains(failure.text, "\nhint: "); }
-
-Faults BegunFaults(Faults faults, const Failure& failure) {
-  std::erase_if(faults, [&](const Fault& fault) {
-    const std::string line = "\nfault: " + Describe(fault);
-    return !absl::StrContains(failure.text + "\n", line + "\n") &&
-           !absl::StrContains(failure.text, line + ", at ");
-  });
-  return faults;
-}
 
 // Whether each fault that waits for another one has it.
 bool CanBegin(const Faults& faults) {
@@ -128,12 +120,13 @@ class FaultShrinker {
         result_{.faults = BegunFaults(faults, failure)} {}
 
   ShrunkFaults Shrink() {
-    if (!TakeFirstThatFails(SinglesOf(result_.faults)) &&
-        !TakeFirstThatFails(PairsOf(result_.faults))) {
-      while (result_.faults.size() > 3 && TakeFirstThatFails(WithoutOne(result_.faults))) {
-      }
+    const Faults all = result_.faults;
+    Reduce();
+    if (!result_.failed_run && has_seen_other_message_) {  // the message differs in each run
+      compares_messages_ = false;
+      result_ = {.faults = all};
+      Reduce();
     }
-    Rate();
     if (result_.failures + 1 < result_.runs) {
       TakeReliableVariant();
     }
@@ -142,10 +135,31 @@ class FaultShrinker {
   }
 
  private:
+  void Reduce() {
+    if (!TakeFirstThatFails(SinglesOf(result_.faults)) &&
+        !TakeFirstThatFails(PairsOf(result_.faults))) {
+      while (result_.faults.size() > 3 && TakeFirstThatFails(WithoutOne(result_.faults))) {
+      }
+    }
+    Rate();
+  }
+
   bool HasTime() const { return !Interrupted() && watch_.Elapsed() < time_; }
 
+  // Starved runs count only if the host is always busy, which it was if the seed's own failure is starved.
+  bool IsTrusted(const LiveResult& result) const {
+    return result.run.starvation.empty() || !ProgramLineOf(failure_, kStarvationLine).empty();
+  }
+
+  bool FailsInSameTest(const LiveResult& result) const {
+    return result.run.failure && IsTrusted(result) &&
+           CoarseCauseOf(*result.run.failure) == CoarseCauseOf(failure_);
+  }
+
   bool FailsAlike(const LiveResult& result) const {
-    return result.run.failure && CauseOf(*result.run.failure) == CauseOf(failure_);
+    return FailsInSameTest(result) &&
+           (!compares_messages_ ||
+            MessagePatternOf(result.run.failure.value()) == MessagePatternOf(failure_));
   }
 
   bool TakeFirstThatFails(std::vector<Faults> sets) {
@@ -195,7 +209,8 @@ class FaultShrinker {
 
   void Rate() {
     const auto done = [this](std::size_t, LiveResult result) {
-      ++result_.runs;
+      ++(IsTrusted(result) ? result_.runs : result_.starved);
+      has_seen_other_message_ |= FailsInSameTest(result) && !FailsAlike(result);
       if (FailsAlike(result)) {
         ++result_.failures;
         if (!result_.failed_run ||
@@ -213,6 +228,8 @@ class FaultShrinker {
   const Duration time_;
   const Stopwatch watch_;
   ShrunkFaults result_;
+  bool compares_messages_ = true;
+  bool has_seen_other_message_ = false;
 };
 
 }  // namespace

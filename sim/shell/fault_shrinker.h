@@ -17,6 +17,7 @@ struct ShrunkFaults {
       failed_run;  // with these faults; none if the failure has never repeated
   int runs = 0;    // that measured how often they fail, after they were chosen
   int failures = 0;
+  int starved = 0;          // further runs, which count neither way
   bool is_complete = true;  // false if the time was up
 };
 

@@ -26,7 +26,10 @@
 #include "sim/plan/format/text.h"
 #include "sim/shell/control.h"
 #include "sim/shell/member_ports.h"
+#include "sim/shell/settler.h"
+#include "sim/shell/starvation_meter.h"
 #include "sim/shell/test_output.h"
+#include "sim/shell/unused_faults.h"
 #include "sim/trace/describe.h"
 #include "sim/world/world.h"
 
@@ -127,6 +130,11 @@ class LiveRun {
       Record({.at = CeilToMicroseconds(SimTime{} + result_.run.simulated),
               .kind = ProgramInput::Kind::kExit});
     }
+    WithdrawUnused([this](const std::string& fault) { return LogHasFault(result_.log, fault); },
+                   &result_.run);
+    if (starvation_ && result_.exit_code != 0) {
+      result_.run.starvation = starvation_->Warning();
+    }
     result_.output = child_ ? child_->output() : "";
     return std::move(result_);
   }
@@ -154,8 +162,12 @@ class LiveRun {
     for (Duration next_poll; !has_exited_ && !restore_; CatchUp()) {
       const Duration sleep = std::min(kPollInterval, world.next_event_time() - PacedTime());
       std::vector<std::function<void()>> tasks;
+      const Stopwatch asleep;
       tasks_.TakeAll(std::chrono::steady_clock::now() + std::chrono::nanoseconds(sleep.ns), &tasks);
       batch_time_ = PacedTime();
+      if (starvation_) {
+        starvation_->RecordWakeUp(asleep.Elapsed() - std::max(sleep, Duration()));
+      }
       for (const std::function<void()>& task : tasks) {
         task();
       }
@@ -189,6 +201,9 @@ class LiveRun {
 
   void Start() {
     lifetime_.emplace();
+    if (options_.measures_starvation) {
+      starvation_.emplace();
+    }
     if (control_listener_ != nullptr) {
       control_.emplace(std::move(control_listener_), [this](auto... request) {
         tasks_.Put([this, request...] { Control(request...); });
@@ -256,11 +271,15 @@ class LiveRun {
       --first;
     }
     const SimTime at = inputs()[first].at;
-    const bool has_healed = std::ranges::count(std::span(inputs()).subspan(first),
-                                               ProgramInput::Kind::kHeal, &ProgramInput::kind) != 0;
-    inputs().resize(first);
-    if (has_healed) {  // the faults of that moment must not return
-      inputs().push_back({.at = at, .kind = ProgramInput::Kind::kHeal});
+    // The faults of that moment must not return after a later heal or settle.
+    const auto dropped = std::remove_if(inputs().begin() + static_cast<std::ptrdiff_t>(first),
+                                        inputs().end(), [](const ProgramInput& input) {
+                                          return input.kind != ProgramInput::Kind::kHeal &&
+                                                 input.kind != ProgramInput::Kind::kSettle;
+                                        });
+    inputs().erase(dropped, inputs().end());
+    for (ProgramInput& kept : std::span(inputs()).subspan(first)) {
+      kept.at = at;
     }
     inputs().push_back({.at = at, .kind = ProgramInput::Kind::kRestore, .fault = restore});
   }
@@ -273,6 +292,7 @@ class LiveRun {
       Step();
     }
     ports_.Update();
+    settler_.Update(world_->cluster());
     CopyLog();
   }
 
@@ -289,8 +309,14 @@ class LiveRun {
         }
         Handle({.kind = ProgramInput::Kind::kInject, .fault = *fault});
       }
-    } else if (std::optional<Duration> left = ParseDuration(argument, Seconds(1));
+    } else if (std::optional<Duration> left = verb == "settle" && argument.empty()
+                                                  ? kDefaultSettleLimit
+                                                  : ParseDuration(argument, Seconds(1));
                left && left->ns > 0 && *left <= kAdvanceMax) {
+      if (verb == "settle") {
+        Handle({.kind = ProgramInput::Kind::kSettle});
+        return settler_.Add(world_->now(), *left, respond);
+      }
       for (; left->ns > 0 && !MustStop(); left = *left - Seconds(60)) {
         CatchUp(std::min(*left, Seconds(60)));
       }
@@ -313,15 +339,17 @@ class LiveRun {
 
   void Poll() {
     ports_.PollCancellations();
-    if (options_.on_recorded != nullptr &&
-        (inputs().empty() || batch_time_ > inputs().back().at + kIdleInputInterval)) {
+    if (!options_.addresses.empty() &&
+        (inputs().empty() || MustStop() || batch_time_ > inputs().back().at + kIdleInputInterval)) {
       Handle({.kind = ProgramInput::Kind::kIdle});
     }
     const std::optional<Child::Exit> exit = child_ ? child_->Poll() : std::nullopt;
     if (exit.has_value() || (!child_ && MustStop())) {
       has_exited_ = true;
       Handle({.kind = ProgramInput::Kind::kExit,
-              .data = exit ? WithOutput(Conclude(*exit), child_->output()) : ""});
+              .data = exit ? WithOutput(Conclude(*exit), child_->output(),
+                                        WIFEXITED(exit->status) && !exit->was_stopped)
+                           : ""});
     } else if (child_ && MustStop()) {
       const bool has_grace = Interrupted() && tcgetpgrp(STDIN_FILENO) == getpgrp();
       stop_at_ =
@@ -337,6 +365,9 @@ class LiveRun {
     if (exit.leftovers > 0) {
       Log(absl::StrCat("ended ", exit.leftovers, exit.leftovers == 1 ? " process" : " processes",
                        " that the command left running"));
+    }
+    if (!settler_.obstacle().empty()) {
+      Log("settle was still waiting, because " + settler_.obstacle());
     }
     if (exit.exec_error != 0) {
       result_.exit_code = exit.exec_error == ENOENT ? 127 : 126;
@@ -384,6 +415,8 @@ class LiveRun {
   std::optional<Duration> stop_at_;
   bool has_exited_ = false;
   Environment environment_;
+  std::optional<StarvationMeter> starvation_;
+  Settler settler_{[this](std::uint64_t connection) { return ports_.IsConnected(connection); }};
 
   server::Mailbox<std::function<void()>> tasks_;
   MemberPorts ports_;

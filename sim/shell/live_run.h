@@ -31,6 +31,10 @@ struct LiveOptions {
   std::optional<Duration> timeout = {};
   // Keeps the command's output, instead of passing it on and reporting faults and hints on standard error.
   bool captures = false;
+  // Sets RunResult::starvation. It makes sense only with the real clock.
+  bool measures_starvation = true;
+  // Called for each new input, with the number of inputs that are unchanged; with `addresses`, at least once a second.
+  std::function<void(const Plan& recorded, std::size_t unchanged)> on_recorded = nullptr;
 
   // ---- For sim/shell/stand_in.h
 
@@ -40,8 +44,6 @@ struct LiveOptions {
   std::vector<server::Address> addresses = {};
   // Called when the ports are first open, instead of printing the variables.
   std::function<void()> on_ready = nullptr;
-  // Called for each new input, at least once a second, with the number of inputs that are unchanged.
-  std::function<void(const Plan& recorded, std::size_t unchanged)> on_recorded = nullptr;
 };
 
 struct LiveResult {

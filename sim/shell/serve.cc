@@ -13,7 +13,9 @@
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/program/program.h"
+#include "sim/shell/crash_trace.h"
 #include "sim/shell/stand_in.h"
+#include "sim/shell/unused_faults.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -43,19 +45,31 @@ void CheckCanPause(const ServeCommand& command) {
   }
 }
 
-Plan PlanToServe(const ServeCommand& command) {
-  Plan plan = GivenPlan(command);
+std::vector<Fault> GeneratedFaults(const ServeCommand& command) {
   const bool generates = command.seed || !command.kinds.empty();
   if (!generates && (!command.prefix.empty() || command.outage_max)) {
     throw UsageError(std::string(command.outage_max ? "--outage-max" : "--prefix") +
                      " applies to generated faults, so it needs --seed or --faults");
   }
-  if (generates) {
-    const std::vector<Fault> drawn =
-        DrawProgramFaults(command.seed.value_or(1), PlanOptionsOf(command));
-    plan.faults.insert(plan.faults.begin(), drawn.begin(), drawn.end());
+  return generates ? DrawProgramFaults(command.seed.value_or(1), PlanOptionsOf(command))
+                   : std::vector<Fault>();
+}
+
+// Prints what weakens the verdict. Returns false if one of the user's own faults never began.
+bool PrintWarnings(const RunResult& run, const std::vector<Fault>& generated) {
+  const std::vector<FaultNotice> given = GivenAmong(run.notices.unused, generated);
+  std::vector<std::string> warnings =
+      FaultNotices{run.notices.pending, GeneratedAmong(run.notices.unused, generated)}.Warnings();
+  if (!run.starvation.empty()) {
+    warnings.push_back(run.starvation);
   }
-  return plan;
+  for (const std::string& warning : warnings) {
+    absl::FPrintF(stderr, "lockstep-sim: warning: %s\n", warning);
+  }
+  for (const FaultNotice& notice : given) {
+    absl::FPrintF(stderr, "lockstep-sim: error: %s%s\n", NeverBegan(notice.fault), notice.reason);
+  }
+  return given.empty();
 }
 
 [[noreturn]] void ThrowCannotWrite(const std::string& path) {
@@ -63,15 +77,19 @@ Plan PlanToServe(const ServeCommand& command) {
 }
 
 int ServeOrThrow(const ServeCommand& command, const std::string& program) {
-  const Plan plan = PlanToServe(command);
+  Plan plan = GivenPlan(command);
+  const std::vector<Fault> generated = GeneratedFaults(command);
+  plan.faults.insert(plan.faults.begin(), generated.begin(), generated.end());
   for (const std::optional<std::string>& path : {command.record, command.html}) {
     if (path.has_value() && !std::ofstream(*path, std::ios::app)) {
       ThrowCannotWrite(*path);  // before the run, which may not repeat
     }
   }
   CatchInterrupts();
+  TraceCrashes();
   const LiveResult result = command.uses_stand_in ? StandIn().Run(plan, LiveOptionsOf(command))
                                                   : RunLive(plan, LiveOptionsOf(command));
+  const bool has_used_faults = PrintWarnings(result.run, generated);
   const std::optional<Failure>& failure = result.run.failure;
   if (failure && failure->property == kProgramFailed) {
     absl::FPrintF(stderr, "lockstep-sim: %s\n", failure->text.substr(0, failure->text.find('\n')));
@@ -91,7 +109,7 @@ int ServeOrThrow(const ServeCommand& command, const std::string& program) {
   if (command.html.has_value()) {
     WriteReportOf(result, *command.html, to_repeat);
   }
-  return result.exit_code == 0 && failure ? kExitFailure : result.exit_code;
+  return result.exit_code == 0 && (failure || !has_used_faults) ? kExitFailure : result.exit_code;
 }
 
 }  // namespace

@@ -17,10 +17,11 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "server/shell/os/read_file.h"
+#include "sim/faults/faults.h"
 #include "sim/hunt/hunt_report.h"
 #include "sim/plan/format/text.h"
-#include "sim/shell/front.h"
+#include "sim/shell/journal.h"
+#include "sim/shell/unused_faults.h"
 #include "sim/trace/describe.h"
 #include "sim/world/world.h"
 
@@ -63,12 +64,15 @@ auto Relevance(const LiveResult& result) {
   const bool has_hint = std::ranges::any_of(
       result.log, [](const std::string& line) { return line.starts_with("hint: "); });
   return std::tuple(failure && failure->property != kProgramFailed, has_hint,
-                    result.run.faults != FaultCounts(), result.calls > 0);
+                    !result.run.notices.pending.empty(), result.run.faults != FaultCounts(),
+                    result.calls > 0);
 }
 
-LiveResult Merge(LiveResult command, const std::set<fs::path>& journals) {
+LiveResult Merge(const Plan& plan, LiveResult command, const std::set<fs::path>& journals) {
   LiveResult merged = command;
   FaultCounts faults{};
+  std::vector<FaultNotice> pending;
+  std::vector<std::string> log;  // of all clusters
   command.requests.clear();
   for (const fs::path& journal : journals) {
     std::string verdict = command.recorded.recording.inputs.back().data;
@@ -80,13 +84,23 @@ LiveResult Merge(LiveResult command, const std::set<fs::path>& journals) {
     }
     LiveResult cluster = Conclude(journal, verdict);
     std::ranges::transform(faults, cluster.run.faults, faults.begin(), std::plus());
+    pending.insert(pending.end(), cluster.run.notices.pending.begin(),
+                   cluster.run.notices.pending.end());
+    log.insert(log.end(), cluster.log.begin(), cluster.log.end());
     command.calls += cluster.calls;
     command.requests.push_back(std::move(cluster.requests.at(0)));
     if (Relevance(cluster) >= Relevance(merged)) {
       merged = std::move(cluster);
     }
   }
+  merged.run.starvation = command.run.starvation;
   command.run = merged.run;
+  command.run.notices.pending = std::move(pending);
+  for (const Fault& fault : journals.empty() ? plan.faults : std::vector<Fault>()) {
+    command.run.notices.unused.push_back({Describe(fault), "the command started no etcd"});
+  }
+  WithdrawUnused([&log](const std::string& fault) { return LogHasFault(log, fault); },
+                 &command.run);
   command.run.faults = faults;
   command.recorded = std::move(merged.recorded);
   command.log = std::move(merged.log);
@@ -94,17 +108,6 @@ LiveResult Merge(LiveResult command, const std::set<fs::path>& journals) {
 }
 
 }  // namespace
-
-Plan ReadJournal(const fs::path& path) {
-  const absl::StatusOr<std::string> text = server::ReadFile(path);
-  ThrowIfError(text.status());
-  std::string error;
-  std::optional<Plan> plan = ReadPlan(text->substr(0, text->rfind('\n') + 1), &error);
-  if (!plan.has_value()) {
-    throw std::runtime_error(path.string() + ": " + error);
-  }
-  return *std::move(plan);
-}
 
 StandIn::StandIn() : directory_(MakeDirectoryIn(fs::temp_directory_path(), "lockstep-sim")) {
   std::array<int, 2> ends{};
@@ -163,7 +166,7 @@ LiveResult StandIn::Run(const Plan& plan, LiveOptions options) const {
       journals.insert(entry.path());
     }
   }
-  LiveResult result = Merge(std::move(command), journals);
+  LiveResult result = Merge(plan, std::move(command), journals);
   for (const std::string& line :
        options.captures || journals.empty() ? std::vector<std::string>() : result.log) {
     absl::FPrintF(stderr, "lockstep-sim: %s\n", line);

@@ -17,9 +17,6 @@ namespace lockstep::sim {
 
 inline constexpr char kJournalSuffix[] = ".journal";
 
-// Ignores a last line that a killed process has left incomplete. Throws std::runtime_error.
-Plan ReadJournal(const std::filesystem::path& path);
-
 // Owns a temporary directory. Both functions throw std::runtime_error, and require that this process has one thread.
 class StandIn {
  public:

@@ -6,7 +6,6 @@
 
 #include <cerrno>
 #include <chrono>
-#include <fstream>
 #include <stdexcept>
 #include <system_error>
 
@@ -15,10 +14,10 @@
 #include "server/shell/config/etcd/command_line.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/observe/log.h"
-#include "sim/hunt/hunt_report.h"
-#include "sim/plan/format/recording.h"
-#include "sim/plan/format/text.h"
+#include "sim/hunt/hunt.h"
+#include "sim/shell/crash_trace.h"
 #include "sim/shell/front.h"
+#include "sim/shell/journal.h"
 #include "sim/shell/stand_in.h"
 
 namespace lockstep::sim {
@@ -98,23 +97,17 @@ fs::path JournalFor(const fs::path& data_dir, const fs::path& run) {
 }
 
 void ServeAsEtcd(const fs::path& run, const server::Settings& settings) {
-  LiveOptions options{.captures = true, .addresses = ClientAddresses(settings)};
+  LiveOptions options{
+      .captures = true, .measures_starvation = false, .addresses = ClientAddresses(settings)};
   ReportIgnoredFlags(*settings.etcd);
   const fs::path path = JournalFor(settings.data_dir, run);
-  std::ofstream journal;
-  options.on_recorded = [&](const Plan& recorded, std::size_t unchanged) {
-    if (unchanged == 0) {
-      ReplaceFile(path, WritePlan(recorded));
-      journal = std::ofstream(path, std::ios::app);
-    } else if (!(journal << Describe(recorded.recording.inputs.back()) << '\n' << std::flush)) {
-      throw std::runtime_error("cannot write " + path.string());
-    }
-  };
+  options.on_recorded = JournalWriter(path);
   options.on_ready = [&] {
     LogAsEtcd(server::LogLevel::kInfo, "ready",
               {server::Field("client", options.addresses.front().ToString())});
   };
   CatchInterrupts();
+  TraceCrashes();
   // The run reports a failure when it replays the journal.
   RunLive(ReadJournal(fs::exists(path) ? path : run / "plan"), options);
 }

@@ -8,8 +8,8 @@
 namespace lockstep::sim {
 
 // Returns `verdict` with the first failed test and, on further lines, the end of `output`. Returns "" if `verdict` is
-// empty.
-std::string WithOutput(std::string verdict, const std::string& output);
+// empty. If the command has exited by itself, the last line is the message with which it failed, after kMessageLine.
+std::string WithOutput(std::string verdict, const std::string& output, bool has_exited);
 
 }  // namespace lockstep::sim
 

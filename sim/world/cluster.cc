@@ -289,32 +289,6 @@ void Cluster::Finish() {
   }
 }
 
-void Cluster::Handle(const ProgramInput& input) {
-  RunUntil(input.at);
-  ++program_inputs_;
-  if (input.kind == ProgramInput::Kind::kInject) {
-    BeginOrArm(input.fault);
-  } else if (input.kind == ProgramInput::Kind::kHeal) {
-    healed_ = true;
-    program_.Disarm();
-    nemesis_.EndAll();
-  } else if (input.kind == ProgramInput::Kind::kExit) {
-    program_.Exit(input.data);
-  } else if (input.kind == ProgramInput::Kind::kRestore) {
-    program_.EndCalls();
-    program_.Disarm(input.fault);
-    BeginFault(input.fault);
-  } else if (input.kind == ProgramInput::Kind::kRestart) {
-    program_.EndCalls();
-    for (const std::unique_ptr<SimNode>& node : nodes_) {
-      nemesis_.CrashIfRunning(*node, {});
-    }
-  } else if (input.kind != ProgramInput::Kind::kIdle) {
-    program_.Handle(input);
-  }
-  nemesis_.ApplyPendingCrashes();
-}
-
 void Cluster::CheckClients() {
   clients_.CheckRefusals();
   users_.CheckEnd();

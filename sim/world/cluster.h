@@ -35,6 +35,7 @@
 #include "sim/workload/operator.h"
 #include "sim/workload/users.h"
 #include "sim/world/backups.h"
+#include "sim/world/fault_notices.h"
 #include "sim/world/saturation.h"
 
 namespace lockstep::sim {
@@ -58,6 +59,10 @@ class Cluster : private ProcedureRunner {
   // Runs until the time of an external program's input, and handles it.
   void Handle(const ProgramInput& input);
   Program& program() { return program_; }
+  // Returns the faults that have begun, and that the program has not yet felt in full.
+  std::vector<FaultNotice> PendingFaults() const;
+  // Empty until the program has exited.
+  const FaultNotices& notices() const { return notices_; }
 
   // ---- For procedures
 
@@ -166,6 +171,7 @@ class Cluster : private ProcedureRunner {
   void ScheduleNextFault();
   void BeginOrArm(const Fault& fault);
   void BeginTriggeredFaults();
+  std::vector<FaultNotice> UnusedFaults() const;
 
   World& world_;
   const std::uint16_t number_;
@@ -194,6 +200,8 @@ class Cluster : private ProcedureRunner {
   const std::unique_ptr<Buggifier> buggifier_;
 
   std::uint64_t program_inputs_ = 0;
+  std::vector<Fault> injected_;  // by the program
+  FaultNotices notices_;
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;
   Duration operation_delay_;  // of the liveness phase's load, after the times of the plan

@@ -7,6 +7,7 @@ sim_src += files(
   'world.cc',
 )
 sim_cold_src += files(
+  'fault_notices.cc',
   'procedures/administrator.cc',
   'procedures/anonymous_replay.cc',
   'procedures/lineage.cc',
@@ -17,4 +18,5 @@ sim_cold_src += files(
   'procedures/successor.cc',
   'procedures/volumes.cc',
   'saturation.cc',
+  'served_cluster.cc',
 )

@@ -117,6 +117,7 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   result.fingerprint = trace.fingerprint();
   result.simulated = world.now() - SimTime{};
   result.events = first.events();
+  result.notices = first.notices();
   result.committed = first.judge().canonical().last_index().value;
   result.terms_led = first.judge().terms_led();
   if (const std::optional<ApplicationRun>& application = first.users().application()) {

@@ -18,6 +18,7 @@
 #include "sim/trace/trace.h"
 #include "sim/workload/client.h"
 #include "sim/workload/scripts/application_run.h"
+#include "sim/world/fault_notices.h"
 
 namespace lockstep::sim {
 
@@ -56,6 +57,12 @@ struct RunResult {
   ActionCounts actions{};
   ApplicationCounts application = {};
   std::vector<ClientOutage> outages = {};  // of the application's clients
+
+  // ---- Of an external program
+
+  FaultNotices notices = {};
+  // A warning if the program has failed while the host delayed it. Only sim/shell sets this, so a replay lacks it.
+  std::string starvation = {};
 };
 
 class World;

@@ -18,7 +18,7 @@ python_tests = {
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'copy protection', 'diagnostics',
     'floods', 'jwt', 'origins', 'peer secret', 'private files', 'tls', 'tls layouts', 'user limits', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
-    'serve pytest', 'serve report', 'serve search', 'serve stand in'],
+    'serve pytest', 'serve report', 'serve search', 'serve settle', 'serve stand in', 'serve verdicts'],
 }
 under_asan = ['access', 'auth routes', 'copy protection',
     'client threads', 'diagnostics', 'etcd snapshots', 'formats', 'http clients',
@@ -41,7 +41,9 @@ python_test_options = {
   'serve pytest' : {'depends' : lockstep_sim},
   'serve report' : {'depends' : lockstep_sim},
   'serve search' : {'depends' : lockstep_sim},
+  'serve settle' : {'depends' : lockstep_sim},
   'serve stand in' : {'depends' : lockstep_sim},
+  'serve verdicts' : {'depends' : lockstep_sim},
   'tls' : {'depends' : lockstep_bench},
 }
 foreach directory, names : python_tests

@@ -10,7 +10,7 @@ namespace lockstep::sim {
 namespace {
 
 constexpr std::array kInputNames = {"call", "open", "send",    "close",   "cancel", "inject",
-                                    "heal", "exit", "restore", "restart", "idle"};
+                                    "heal", "exit", "restore", "restart", "idle",   "settle"};
 
 }  // namespace
 

@@ -80,7 +80,7 @@ constexpr char kPrograms[] = R"(
 
 The line `program` makes a plan one for [`serve`](serve.md). It has no operations, and the defaults of `lockstepd`'s timeouts.
 The program starts at time 10. `serve --record` adds the members' `ports` to that line, and a line `input TIME KIND ...` for each
-thing that the program did: `call`, `open`, `send`, `close`, `cancel`, `inject`, `heal`, `exit`, `restore`, `restart` and `idle`.
+thing that the program did: `call`, `open`, `send`, `close`, `cancel`, `inject`, `heal`, `settle`, `exit`, `restore`, `restart` and `idle`.
 Bytes are escaped as in C, and a space is `\040`.
 
 A fault can wait for a request, as in `lose-response on=KV.Txn key=order/* nth=3`:
@@ -94,7 +94,7 @@ A fault can wait for a request, as in `lose-response on=KV.Txn key=order/* nth=3
 | `nth` | The fault begins at this matching request; by default the first. |
 | `node=called` | The fault affects the member that gets the request. |
 
-Without these fields, a fault that acts on a request takes the next write, and any other begins at once. With `for=forever`, it lasts until `heal`.
+Without these fields, a fault that acts on a request takes the next write, and any other begins at once. With `for=forever`, it lasts until `heal` or `settle`.
 
 | fault | fields | effect |
 |---|---|---|

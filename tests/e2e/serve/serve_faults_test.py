@@ -32,11 +32,13 @@ def test_lost_message(serve, fault, contents):
     ('on=KV.Txn', 5), ('on=Lease.LeaseGrant', 2), ('on=request key=/*/1 nth=3', 4), ('on=KV.Put key=/a', None),
     ('on=request after=crash', None)])
 def test_trigger(serve, trigger, index):
-    client = Client(serve('--fault', f'lose-request {trigger}')[2], wait=False)
+    cluster = serve('--fault', f'lose-request {trigger}')
+    client = Client(cluster[2], wait=False)
     errors = [client.error('Range', key=b'/a/1'), client.error('Put', key=b'/a/1'), client.error('LeaseGrant', TTL=60),
               client.error('Put', key=b'/b 1'), client.error('DeleteRange', key=b'/a/1'),
               client.error('Txn', success=[{'request_range': {'key': b'/a/1'}}])]
     assert errors == [TIMED_OUT if each == index else '' for each in range(6)]
+    cluster.finish(code=int(index is None))
 
 
 def test_fault_after_another_counts_from_there(serve):
@@ -147,6 +149,7 @@ def test_rank_takes_a_lease_by_the_age_of_its_key(serve, fault, rank, left):
     assert all(json.load(renewals[key].getresponse())['result']['TTL'] == '600' for key in left)
     cluster.control('advance', '201s')
     assert list(member.contents()) == [*left, 'trigger']
+    cluster.finish(code=int(rank == 4))
 
 
 def test_restore_goes_back_and_replays(serve, tmp_path):
@@ -187,6 +190,7 @@ def test_healed_fault_does_not_return_with_a_restore(serve):
     cluster.inject('restore-backup for=0 revisions=1')
     cluster.control('advance', '5s')
     assert [cluster[1].put('c') for _ in range(4)] == [3, 4, 5, 6]
+    assert 'canceled' in cluster.finish(code=1)
 
 
 def test_each_member_can_be_replaced(serve):
@@ -276,3 +280,4 @@ def test_control(serve, sim, by_command):
     assert 'there is no fault' in control('inject', 'bogus', fails=True)
     control('inject', 'crash-all for=100000')
     assert 'leader' in control('inject', 'crash node=leader for=1', fails=True)
+    assert "nth=3' never began" in cluster.finish(code=1)
