@@ -70,8 +70,8 @@ std::string Settler::FindObstacle(Cluster& cluster, Waiter& waiter) const {
   return member.empty() ? FindAbandonedLease(cluster, *waiter.calm, waiter.limit) : member;
 }
 
-// Only its next renewal or its expiry shows whether a client has given a lease up. A lease that would outlast the limit
-// is taken to be meant to outlast the test.
+// Only its next renewal or its expiry shows whether a client has given a lease up. A lease that outlasts both this
+// limit and the default one is probably meant to outlast the test.
 std::string Settler::FindAbandonedLease(Cluster& cluster, const Calm& calm, Duration limit) const {
   const Program& program = cluster.program();
   const bool had_fault = !cluster.faults_begun().empty();
@@ -79,7 +79,7 @@ std::string Settler::FindAbandonedLease(Cluster& cluster, const Calm& calm, Dura
     const auto found = program.lease_holders().find(static_cast<std::int64_t>(id.value));
     // A lease has no holder if the response to its grant was lost.
     if (found == program.lease_holders().end() || lease.entry > calm.committed ||
-        lease.time_to_live >= limit) {
+        lease.time_to_live >= std::max(limit, kDefaultSettleLimit)) {
       continue;
     }
     const LeaseHolder& holder = found->second;

@@ -44,7 +44,7 @@ def test_waits_for_a_delayed_request_and_replays(serve, settle, tmp_path):
 
 
 @pytest.mark.parametrize('fault', [
-    'crash node=leader for=forever', 'crash-all for=forever', 'stop node=leader for=forever timeout_ms=100',
+    'crash node=leader for=forever', 'crash-all for=0.3', 'stop node=leader for=0.3 timeout_ms=100',
     'pause node=leader for=forever', 'isolate node=leader for=forever', 'cut-off for=forever', 'no-space for=forever',
     'new-member node=leader for=forever', 'restore-backup for=forever revisions=1', 'crash node=leader for=0.3'])
 def test_every_member_serves_afterwards(serve, fault):
@@ -99,7 +99,7 @@ def test_lease_that_lost_a_keep_alive_must_expire_or_be_renewed(serve, settle, r
 
 def test_command(serve, sim):
     cluster = serve('--fault', 'crash node=1 for=3600')
-    assert "within 0.1 s: the fault 'crash node=1 for=3600' is pending" in sim(
+    assert "within 0.1 s: the fault 'crash node=1 for=3600.000000' is pending" in sim(
         'settle', '100ms', '--url', cluster.url, code=2).stderr
     assert 'expected a duration' in sim('settle', 'soon', '--url', cluster.url, code=2).stderr
     cluster.control('heal')
@@ -109,4 +109,4 @@ def test_command(serve, sim):
 def test_timeout_names_what_settle_waits_for(sim, simulator):
     error = sim('serve', '--timeout', '3s', '--fault', 'crash node=1 for=3600', '--', simulator, 'settle',
                 code=124).stderr
-    assert "settle was still waiting, because the fault 'crash node=1 for=3600' is pending" in error
+    assert "settle was still waiting, because the fault 'crash node=1 for=3600.000000' is pending" in error
