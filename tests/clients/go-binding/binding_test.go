@@ -88,7 +88,7 @@ func TestInjectAndHeal(t *testing.T) {
 	cluster := locksteptest.Start(t, locksteptest.Options{})
 	cluster.Inject("lose-response")
 	require(t, !put(t, cluster) && exists(t, cluster))
-	cluster.Inject("lose-request")
+	cluster.Inject("no-space for=forever")
 	cluster.Heal()
 	require(t, put(t, cluster))
 }

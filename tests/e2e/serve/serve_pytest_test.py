@@ -234,7 +234,7 @@ def test_control_ignores_proxies(suite):
         def test_inject_and_heal(lockstep):
             lockstep.inject('lose-response')
             assert not put(lockstep) and exists(lockstep)
-            lockstep.inject('lose-request')
+            lockstep.inject('no-space for=forever')
             lockstep.heal()
             assert put(lockstep)
 
