@@ -83,6 +83,9 @@ std::string Settler::FindAbandonedLease(Cluster& cluster, const Calm& calm, Dura
       continue;
     }
     const LeaseHolder& holder = found->second;
+    if (holder.keep_alive_time > calm.since) {  // not every renewal has a log entry
+      continue;
+    }
     const bool has_lost_keep_alives =
         had_fault && holder.keep_alive_call != 0 &&
         (!program.IsOpen(holder.keep_alive_call) ||

@@ -59,12 +59,13 @@ def test_every_member_serves_afterwards(serve, fault):
 def test_keep_alives_stay_withheld_until_the_lease_has_expired(serve, settle):
     cluster = serve('--fault', 'withhold-keep-alives for=forever on=Lease.LeaseKeepAlive')
     client = Client(cluster[1], wait=False)
-    cluster[1].send('lease/keepalive', {'ID': register(client, b'k')})
+    renewal = cluster[1].send('lease/keepalive', {'ID': register(client, b'k')})
     cluster[1].wait_log('fault: ')
     settled = settle(cluster)
     assert list(cluster[1].contents()) == ['k']
     cluster.control('advance', '101s')
     assert settled.result() == {} and cluster[1].contents() == {}
+    assert b'TTL' not in renewal.getresponse().read()
 
 
 def test_waits_only_for_the_lease_of_a_client_that_has_left(serve, settle):
