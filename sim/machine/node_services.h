@@ -6,8 +6,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/raft/node.h"
@@ -55,8 +57,8 @@ class NodeServices final : private server::RequestMetrics {
   NodeServices& operator=(const NodeServices&) = delete;
 
   void Listen();
-  // Counts requests in `metrics`, which must outlive this.
-  void ExportTo(server::RequestMetrics* metrics) { exported_ = metrics; }
+  // Counts requests in `metrics`, including those that the destructor ends.
+  void ExportTo(std::shared_ptr<server::RequestMetrics> metrics) { exported_ = std::move(metrics); }
   void StartTasks() { services_.StartTasks(&log_); }
   // Shuts down as lockstepd does on SIGTERM, and then calls `exit`.
   void Stop(Duration timeout, std::function<void()> exit);
@@ -90,10 +92,11 @@ class NodeServices final : private server::RequestMetrics {
   }
   void Export(auto count, const auto&... arguments) {
     if (exported_ != nullptr) {
-      (exported_->*count)(arguments...);
+      (*exported_.*count)(arguments...);
     }
   }
 
+  std::shared_ptr<server::RequestMetrics> exported_;  // first: other members use it until the end
   Machine& machine_;
   Process& process_;
   const ServiceLimits limits_;
@@ -104,7 +107,6 @@ class NodeServices final : private server::RequestMetrics {
   SimCrypto crypto_;
   SimPeerLinks links_{machine_, settings_, driver_.replica().node().membership().membership};
   server::PeerDirectory directory_;
-  server::RequestMetrics* exported_ = nullptr;
   std::int64_t watches_ = 0;
   std::int64_t watch_streams_ = 0;
   const server::ServiceContext context_;

@@ -89,11 +89,11 @@ Front::Front(std::vector<std::unique_ptr<server::Listener>> listeners,
       kHttpConnectionsMax);
   port.methods.merge(server::rpc::ReflectionMethods());
   port.api = gateway_->Api(kJsonBodyBytesMax);
-  metrics_.AddMethods(port.methods);
+  metrics_->AddMethods(port.methods);
   port.pages = [this](const std::string& target) -> std::optional<server::Page> {
     const server::NodeSample sample = options_.sample();
     if (target.substr(0, target.find('?')) == "/metrics") {
-      return server::Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
+      return server::Page{"text/plain; version=0.0.4; charset=utf-8", metrics_->Describe(sample)};
     }
     return server::HealthPage(target, sample.status, /*cluster_matches=*/true);
   };

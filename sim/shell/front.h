@@ -55,7 +55,8 @@ class Front {
   // Sends GOAWAY, and waits up to `grace` for the clients to acknowledge it.
   void Drain(Duration grace) { port_->Drain(grace); }
   Wire& wire() { return wire_; }
-  server::Metrics& metrics() { return metrics_; }
+  // Shared with the member, which still counts calls after the end of a run has closed its port.
+  std::shared_ptr<server::Metrics> metrics() const { return metrics_; }
   void Send(std::vector<ProgramOutput> outputs);
   // Cancels the unary calls whose clients have left. Call it regularly.
   void PollCancellations();
@@ -70,7 +71,7 @@ class Front {
   void Respond(const ProgramOutput& output);
 
   const Options options_;
-  server::Metrics metrics_;
+  const std::shared_ptr<server::Metrics> metrics_ = std::make_shared<server::Metrics>();
   Wire wire_;
   // Both belong to the port's thread, and are keyed by ProgramInput::call.
   std::map<std::uint64_t, std::unique_ptr<server::rpc::Call>> calls_;

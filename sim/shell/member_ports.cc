@@ -121,7 +121,7 @@ void MemberPorts::Open(NodeId id, Member& member, const RpcPort& port) {
   member.front = std::make_unique<Front>(std::exchange(member.listeners, {}), port.methods(),
                                          Front::Options{id, &last_call_, &last_connection_, submit,
                                                         [this, id] { return Sample(id); }});
-  world_->cluster().node(id).machine().services().ExportTo(&member.front->metrics());
+  world_->cluster().node(id).machine().services().ExportTo(member.front->metrics());
 }
 
 void MemberPorts::Close(Member& member) {

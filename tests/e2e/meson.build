@@ -18,11 +18,12 @@ python_tests = {
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'copy protection', 'diagnostics',
     'floods', 'jwt', 'origins', 'peer secret', 'private files', 'tls', 'tls layouts', 'user limits', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
-    'serve pytest', 'serve report', 'serve search', 'serve settle', 'serve stand in', 'serve verdicts'],
+    'serve pytest', 'serve report', 'serve search', 'serve settle', 'serve stand in', 'serve teardown',
+    'serve verdicts'],
 }
 under_asan = ['access', 'auth routes', 'copy protection',
     'client threads', 'diagnostics', 'etcd snapshots', 'formats', 'http clients',
-  'inspect', 'json clients', 'tls layouts']
+  'inspect', 'json clients', 'serve teardown', 'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 python_test_options = {
   'api page' : {'depends' : installed_libs, 'timeout' : 3600, 'priority' : 0},
@@ -43,6 +44,7 @@ python_test_options = {
   'serve search' : {'depends' : lockstep_sim},
   'serve settle' : {'depends' : lockstep_sim},
   'serve stand in' : {'depends' : lockstep_sim},
+  'serve teardown' : {'depends' : lockstep_sim},
   'serve verdicts' : {'depends' : lockstep_sim},
   'tls' : {'depends' : lockstep_bench},
 }
