@@ -74,6 +74,8 @@ class WriteHints {
 
   // Returns the change that a write with an unknown outcome has made, or null.
   const ModelStore::Change* EffectOf(const Write& write, const std::set<Revision>& claimed) const;
+  // Whether a later attempt of `write`, whose outcome is unknown too, may have made `change`.
+  bool HasLaterAttempt(Writes::const_iterator write, const ModelStore::Change& change) const;
   // Describes the harm if `retry` repeats the write that made `first`. Otherwise returns "".
   std::string DescribeRepeat(const ModelStore::Change& first, const Write& retry) const;
   std::optional<Hint> FindRepeat(Writes::const_iterator write,
@@ -114,16 +116,31 @@ class WatchHints {
     Revision known;
     std::string cause;  // empty if the program has closed the watch
   };
+  // A call that reads or puts keys.
+  struct Access {
+    std::uint64_t connection = 0;
+    RequestInfo request;
+    SimTime sent;
+    Revision sent_revision;  // the store's revision at that time
+  };
+  struct Gap {
+    Hint hint;
+    Revision last;    // that the watch has skipped
+    SimTime read_by;  // a read that is sent by then closes the gap
+    // If it follows a read in a write transaction: the connections of that and of the watch. Such a read often serves
+    // only the write, so the gap is ambiguous unless they are one client's.
+    std::optional<std::pair<std::uint64_t, std::uint64_t>> connections = {};
+  };
   struct Range {
     Revision known;  // the program has seen all changes up to this
+    Revision put;    // the last successful put, if the range is one key
     std::uint64_t watches = 0;
     std::uint64_t last_call = 0;  // the last read, or the last broken watch
     bool is_broken = false;
+    std::optional<std::uint64_t> writer;  // the connection of the last read, if that was in a write
     SimTime last_call_ended;
     std::vector<Ending> endings;  // a new watch resumes the last one
-    // Dropped if a read follows before `gap_read_by`.
-    std::optional<Hint> gap;
-    SimTime gap_read_by;
+    std::optional<Gap> gap;
   };
   struct Stream {
     std::uint64_t connection = 0;
@@ -132,6 +149,10 @@ class WatchHints {
   };
 
   Range& RangeOf(const kv::KeyRange& keys) { return ranges_[{keys.key, keys.end}]; }
+  void Responded(std::uint64_t call, const Access& access, const std::string& response);
+  // Drops the gaps that a read of `keys` at `revision` closes.
+  void CloseGaps(const kv::KeyRange& keys, SimTime sent, Revision revision);
+  bool IsAmbiguous(const Gap& gap) const;
   Range& Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
   // `cause` is empty if the program has closed the watch.
   void Closed(std::uint64_t call, Range& range, const std::string& cause);
@@ -146,8 +167,7 @@ class WatchHints {
   const Scheduler& scheduler_;
   const ProgramClients& clients_;
   std::map<std::pair<std::string, std::string>, Range> ranges_;
-  std::map<std::uint64_t, std::pair<RequestInfo, Revision>>
-      reads_;  // by call, with the revision at its start
+  std::map<std::uint64_t, Access> accesses_;  // by call, until its response
   std::optional<Hint> last_stale_read_;
   std::optional<Hint> last_future_watch_;
   std::map<std::uint64_t, Stream> streams_;  // by call
@@ -185,8 +205,9 @@ class StuckHints {
   using ExpiredKey = std::pair<const ModelStore::Change*, std::int64_t>;  // its deletion and lease
 
   void CountFutile(std::uint64_t call, const std::string& cause, const std::string& token = "");
+  bool IsLockKey(const std::string& key, std::int64_t lease) const;
   // Returns, by pattern, the keys whose lease expired although the program had renewed it, less one for each key that
-  // was later created with a lease.
+  // was later created with a lease. Omits the keys of locks and elections.
   std::map<std::string, std::deque<ExpiredKey>> FindUnreplacedKeys() const;
 
   const ModelStore& store_;
@@ -196,6 +217,8 @@ class StuckHints {
   std::map<std::pair<std::string, std::string>, Futile> futile_;  // by cause and token
   // The call and the connection of each lease's last keep-alive.
   std::map<std::int64_t, std::pair<std::uint64_t, std::uint64_t>> renewals_;
+  // The keys that each lease has tried to lock. For the Lock and Election services, the directory of such a key.
+  std::map<std::int64_t, std::set<std::string>> locks_;
   std::set<std::int64_t> revoked_;                      // by the program
   std::set<Revision> deletions_;                        // likewise
   std::pair<Revision, Hint> last_failed_registration_;  // with the store's revision at that time

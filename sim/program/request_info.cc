@@ -50,6 +50,7 @@ class RequestDecoder {
   void Add(const etcdserverpb::RangeRequest& range) {
     Touch(kRead, range.key(), range.range_end());
     info_.revision = range.revision();
+    info_.reads.push_back({{range.key(), range.range_end()}, range.revision(), path_});
   }
   void Add(const etcdserverpb::PutRequest& put) {
     Touch(kWrite, put.key());
@@ -59,8 +60,10 @@ class RequestDecoder {
   void Add(const etcdserverpb::DeleteRangeRequest& erase) {
     Delete(erase.key(), erase.range_end());
   }
-  void Add(const google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>& operations) {
-    for (const etcdserverpb::RequestOp& operation : operations) {
+  void AddBranch(const etcdserverpb::TxnRequest& txn, bool follows_success) {
+    path_.push_back({follows_success});
+    for (const etcdserverpb::RequestOp& operation :
+         follows_success ? txn.success() : txn.failure()) {
       if (operation.has_request_range()) {
         Add(operation.request_range());
       } else if (operation.has_request_put()) {
@@ -70,15 +73,21 @@ class RequestDecoder {
       } else if (operation.has_request_txn()) {
         Add(operation.request_txn());
       }
+      ++path_.back().index;
     }
+    path_.pop_back();
   }
   void Add(const etcdserverpb::TxnRequest& txn) {
-    Add(txn.success());
+    AddBranch(txn, /*follows_success=*/true);
     const std::size_t puts = info_.puts.size();
-    Add(txn.failure());
+    const bool locks = info_.locks;
+    AddBranch(txn, /*follows_success=*/false);
     info_.puts.resize(puts);
+    info_.locks = locks;
     for (const etcdserverpb::Compare& compare : txn.compare()) {
       Touch(kRead, compare.key(), compare.range_end());
+      info_.reads.push_back(
+          {.keys = {compare.key(), compare.range_end()}, .path = path_, .is_comparison = true});
       info_.is_conditional = true;
       const bool is_absent =
           compare.result() == etcdserverpb::Compare::EQUAL &&
@@ -117,7 +126,27 @@ class RequestDecoder {
   }
 
   RequestInfo info_;
+  std::vector<RangeRead::Step> path_;  // to the current operation
 };
+
+bool HasChangedKeys(const etcdserverpb::TxnResponse& txn) {
+  return std::ranges::any_of(txn.responses(), [](const etcdserverpb::ResponseOp& operation) {
+    return operation.has_response_put() || operation.response_delete_range().deleted() != 0 ||
+           HasChangedKeys(operation.response_txn());
+  });
+}
+
+bool HasExecuted(const etcdserverpb::TxnResponse& outermost,
+                 const std::vector<RangeRead::Step>& path) {
+  const etcdserverpb::TxnResponse* txn = &outermost;
+  for (const RangeRead::Step& step : path) {
+    if (txn->succeeded() != step.follows_success || step.index >= txn->responses_size()) {
+      return false;
+    }
+    txn = &txn->responses(step.index).response_txn();
+  }
+  return true;
+}
 
 }  // namespace
 
@@ -129,6 +158,16 @@ bool RequestInfo::Matches(const RequestTrigger& trigger) const {
          (trigger.method.empty() || trigger.method == method) &&
          (trigger.key.empty() || MatchesPattern(key, trigger.key)) &&
          (trigger.prefix.empty() || std::ranges::any_of(ranges, has_prefix));
+}
+
+std::vector<RangeRead> RequestInfo::ReadsIn(const std::string& response) const {
+  std::vector<RangeRead> done = reads;
+  if (etcdserverpb::TxnResponse txn; method == "KV.Txn" && txn.ParseFromString(response)) {
+    std::erase_if(done, [&txn, has_changed = HasChangedKeys(txn)](const RangeRead& read) {
+      return !HasExecuted(txn, read.path) || (read.is_comparison && has_changed);
+    });
+  }
+  return done;
 }
 
 Revision RevisionOfResponse(const std::string& response) {

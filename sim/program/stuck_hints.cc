@@ -27,6 +27,10 @@ void StuckHints::Sent(std::uint64_t call, std::uint64_t connection, const Reques
   if (request.kind != RequestKind::kAny) {
     pending_[call] = {connection, request, token, scheduler_.now()};
   }
+  if (request.locks) {
+    locks_[request.lease].insert(request.puts.empty() ? request.key + "/"
+                                                      : request.puts.front().first);
+  }
   if (request.is_keep_alive()) {
     renewals_[request.lease] = {call, connection};
   } else if (request.method == "Lease.LeaseRevoke" &&
@@ -70,7 +74,8 @@ void StuckHints::Ended(std::uint64_t call, const net::CallStatus& status) {
   } else if (absl::StrContains(status.text, "invalid auth token")) {
     CountFutile(call, "a token that has expired", found->second.token);
   }
-  const bool registers = request.ttl_seconds != 0 || (request.lease != 0 && !request.puts.empty());
+  const bool registers =
+      request.ttl_seconds != 0 || (request.lease != 0 && !request.puts.empty() && !request.locks);
   if (registers && !status.ok()) {
     last_failed_registration_ = {
         store_.revision(),
@@ -93,6 +98,12 @@ void StuckHints::CountFutile(std::uint64_t call, const std::string& cause,
   }
 }
 
+bool StuckHints::IsLockKey(const std::string& key, std::int64_t lease) const {
+  const auto found = locks_.find(lease);
+  return found != locks_.end() &&
+         (found->second.contains(key) || found->second.contains(key.substr(0, key.rfind('/') + 1)));
+}
+
 std::map<std::string, std::deque<StuckHints::ExpiredKey>> StuckHints::FindUnreplacedKeys() const {
   std::map<std::string, std::deque<ExpiredKey>> expired;
   std::map<std::string, LeaseId> leases;  // of the keys that exist
@@ -105,7 +116,7 @@ std::map<std::string, std::deque<StuckHints::ExpiredKey>> StuckHints::FindUnrepl
       leases[change.key] = change.key_value->lease;
     } else if (const auto deleted = leases.extract(change.key); deleted && !change.key_value) {
       const auto lease = static_cast<std::int64_t>(deleted.mapped().value);
-      if (renewals_.contains(lease) && !revoked_.contains(lease) &&
+      if (renewals_.contains(lease) && !revoked_.contains(lease) && !IsLockKey(change.key, lease) &&
           !deletions_.contains(change.id.revision) && !store_.leases().contains(deleted.mapped())) {
         expired[PatternOfKey(change.key)].push_back({&change, lease});
       }

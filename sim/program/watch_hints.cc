@@ -43,41 +43,63 @@ void WatchHints::Sent(std::uint64_t call, std::uint64_t connection, const Reques
   if (request.kind == RequestKind::kWatch) {
     streams_[call].connection = connection;
     streams_[call].creating.emplace_back(request, scheduler_.now());
-  } else if (request.kind == RequestKind::kRead && !request.has_session) {
-    reads_[call] = {request, store_.revision()};
-    for (const kv::KeyRange& keys : request.ranges) {
-      for (Range* const range : RangesIn(keys)) {
-        if (scheduler_.now() <= range->gap_read_by) {
-          range->gap.reset();
-        }
-      }
+  } else if (!request.has_session && !(request.reads.empty() && request.puts.empty())) {
+    accesses_[call] = {connection, request, scheduler_.now(), store_.revision()};
+    for (const RangeRead& read : request.reads) {
+      RangeOf(read.keys);  // so that the reads of enclosing ranges count from now on
     }
   }
 }
 
-void WatchHints::Received(std::uint64_t call, const std::string& response) {
-  if (const auto read = reads_.find(call); read != reads_.end()) {
-    const auto& [request, committed] = read->second;
-    const Revision revision = request.revision > 0
-                                  ? Revision{static_cast<std::uint64_t>(request.revision)}
-                                  : RevisionOfResponse(response);
-    for (const kv::KeyRange& keys : request.ranges) {
-      if (const auto* const missed =
-              request.revision > 0 ? nullptr : FirstChange(keys, revision, committed)) {
-        last_stale_read_ = {
-            absl::StrCat("a serializable read of ", Describe(keys),
-                         " was stale: it missed the change of ", Quoted(missed->key),
-                         " at revision ", missed->id.revision.value),
-            {CallEvidence(call), RevisionEvidence(missed->id.revision)}};
-      }
-      for (Range* const covered : RangesIn(keys)) {
-        covered->known = std::max(covered->known, revision);
-      }
-      Range& range = RangeOf(keys);
-      range.last_call = call;
-      range.is_broken = false;
-      range.last_call_ended = scheduler_.now();
+void WatchHints::CloseGaps(const kv::KeyRange& keys, SimTime sent, Revision revision) {
+  for (Range* const range : RangesIn(keys)) {
+    if (range->gap && sent <= range->gap->read_by && revision >= range->gap->last) {
+      range->gap.reset();
     }
+  }
+}
+
+void WatchHints::Responded(std::uint64_t call, const Access& access, const std::string& response) {
+  const RequestInfo& request = access.request;
+  const Revision current = RevisionOfResponse(response);
+  for (const RangeRead& read : request.ReadsIn(response)) {
+    const Revision revision =
+        read.revision > 0 ? Revision{static_cast<std::uint64_t>(read.revision)} : current;
+    if (const auto* const missed =
+            read.revision > 0 ? nullptr : FirstChange(read.keys, revision, access.sent_revision)) {
+      last_stale_read_ = {absl::StrCat("a serializable read of ", Describe(read.keys),
+                                       " was stale: it missed the change of ", Quoted(missed->key),
+                                       " at revision ", missed->id.revision.value),
+                          {CallEvidence(call), RevisionEvidence(missed->id.revision)}};
+    }
+    CloseGaps(read.keys, access.sent, revision);
+    for (Range* const covered : RangesIn(read.keys)) {
+      covered->known = std::max(covered->known, revision);
+    }
+    Range& range = RangeOf(read.keys);
+    range.last_call = call;
+    range.is_broken = false;
+    range.writer =
+        request.kind == RequestKind::kWrite ? std::optional(access.connection) : std::nullopt;
+    range.last_call_ended = scheduler_.now();
+  }
+  if (request.method == "KV.Txn" && !ParseAs<etcdserverpb::TxnResponse>(response).succeeded()) {
+    return;
+  }
+  for (const auto& [key, value] : request.puts) {
+    if (const auto found = ranges_.find({key, ""}); found != ranges_.end()) {
+      found->second.put = std::max(found->second.put, current);
+    }
+  }
+  if (request.locks) {  // the holder knows that the key was absent, and is now its own
+    Range& range = RangeOf({request.puts.front().first, ""});
+    range.known = std::max(range.known, current);
+  }
+}
+
+void WatchHints::Received(std::uint64_t call, const std::string& response) {
+  if (const auto access = accesses_.extract(call)) {
+    Responded(call, access.mapped(), response);
   }
   if (!streams_.contains(call)) {
     return;
@@ -128,19 +150,25 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
                      ", and skips all changes in between"),
         {CallEvidence(call)}};
   }
-  if (continues && (!range.gap || range.gap->is_ambiguous)) {
+  // The response to a put shows the state of its key as well as a read does.
+  const bool follows_put =
+      !range.is_broken && request.revision > 0 && before <= range.put && range.put <= before.Next();
+  if (continues && !follows_put && (!range.gap || IsAmbiguous(*range.gap))) {
     if (const ModelStore::Change* const missed = FirstChange(keys, range.known, before)) {
-      range.gap = {
-          absl::StrCat("watch gap: a watch of ", Describe(keys), " began at revision ",
-                       before.value + 1, ", but the ", range.is_broken ? "broken watch" : "read",
-                       " before it had reached only ", range.known.value,
-                       "; it missed the change of ", Quoted(missed->key), " at revision ",
-                       missed->id.revision.value),
-          {CallEvidence(range.last_call), CallEvidence(call),
-           RevisionEvidence(missed->id.revision)}};
-      range.gap->is_ambiguous =
-          !range.is_broken && sent > range.last_call_ended + kReadThenWatchTime;
-      range.gap_read_by = scheduler_.now() + kWatchThenReadTime;
+      range.gap = {.hint = {absl::StrCat("watch gap: a watch of ", Describe(keys),
+                                         " began at revision ", before.value + 1, ", but the ",
+                                         range.is_broken ? "broken watch" : "read",
+                                         " before it had reached only ", range.known.value,
+                                         "; it missed the change of ", Quoted(missed->key),
+                                         " at revision ", missed->id.revision.value),
+                            {CallEvidence(range.last_call), CallEvidence(call),
+                             RevisionEvidence(missed->id.revision)},
+                            !range.is_broken && sent > range.last_call_ended + kReadThenWatchTime},
+                   .last = before,
+                   .read_by = scheduler_.now() + kWatchThenReadTime};
+      if (!range.is_broken && range.writer.has_value()) {
+        range.gap->connections = {*range.writer, streams_.at(call).connection};
+      }
     }
   }
   range.known = std::max(range.known, before);
@@ -156,7 +184,12 @@ void WatchHints::Closed(std::uint64_t call, Range& range, const std::string& cau
 }
 
 void WatchHints::Ended(std::uint64_t call, const net::CallStatus& status) {
-  reads_.erase(call);
+  // The program has tried to read, and is expected to try again.
+  if (const auto failed = accesses_.extract(call)) {
+    for (const RangeRead& read : failed.mapped().request.reads) {
+      CloseGaps(read.keys, failed.mapped().sent, store_.revision());
+    }
+  }
   if (const auto stream = streams_.find(call); stream != streams_.end()) {
     const std::string cause =
         status.code == absl::StatusCode::kUnavailable ? "failed with " + Quoted(status.text) : "";
@@ -196,6 +229,12 @@ std::optional<Hint> WatchHints::FindLostWatch(const kv::KeyRange& keys, const Ra
   return hint;
 }
 
+bool WatchHints::IsAmbiguous(const Gap& gap) const {
+  return gap.hint.is_ambiguous ||
+         (gap.connections &&
+          clients_.ClientOf(gap.connections->first) != clients_.ClientOf(gap.connections->second));
+}
+
 void WatchHints::AddTo(Findings* findings) const {
   for (const std::optional<Hint>& note : {last_stale_read_, last_future_watch_}) {
     if (note.has_value()) {
@@ -208,8 +247,10 @@ void WatchHints::AddTo(Findings* findings) const {
     }
   };
   for (const auto& [keys, range] : ranges_) {
-    add(range.gap,
-        range.gap && range.gap->is_ambiguous ? &findings->hints_after_failure : &findings->hints);
+    if (range.gap.has_value()) {
+      add(range.gap->hint,
+          IsAmbiguous(*range.gap) ? &findings->hints_after_failure : &findings->hints);
+    }
     if (findings->hints_after_failure.size() < kHintsMax / 2) {
       add(FindLostWatch({keys.first, keys.second}, range), &findings->hints_after_failure);
     }

@@ -49,6 +49,16 @@ bool IsUsualIncrement(const ModelStore& store, const ModelStore::Change& first, 
          });
 }
 
+// A write that was delayed may take effect after its retry.
+std::string DescribeBothEffects(Revision original, Revision retry) {
+  return original < retry
+             ? absl::StrCat(" had an unknown outcome, but took effect at revision ", original.value,
+                            ", and its apparent retry at revision ", retry.value)
+             : absl::StrCat(" took effect twice, at revisions ", retry.value, " and ",
+                            original.value,
+                            ", since an attempt with an unknown outcome arrived late");
+}
+
 // Returns the revision that deleted the key as it existed at `since`, or 0.
 Revision DeletionOf(const ModelStore& store, const std::string& key, Revision since) {
   const auto exists = [&](std::uint64_t revision) {
@@ -126,6 +136,19 @@ const ModelStore::Change* WriteHints::EffectOf(const Write& write,
   return nullptr;
 }
 
+bool WriteHints::HasLaterAttempt(Writes::const_iterator write,
+                                 const ModelStore::Change& change) const {
+  auto later = std::next(write);
+  for (std::uint64_t i = 0; later != writes_.end() && i < kLaterWritesMax &&
+                            later->second.sent_revision < change.id.revision;
+       ++i, ++later) {
+    if (later->second.is_unknown && later->second.request.puts == write->second.request.puts) {
+      return true;
+    }
+  }
+  return false;
+}
+
 std::string WriteHints::DescribeRepeat(const ModelStore::Change& first, const Write& retry) const {
   const std::string& key = retry.request.puts.front().first;
   const std::string& value = retry.request.puts.front().second;
@@ -162,9 +185,11 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
                                            const std::set<Revision>& claimed) const {
   const RequestInfo& request = write->second.request;
   const ModelStore::Change* const first = EffectOf(write->second, claimed);
+  if (first == nullptr || HasLaterAttempt(write, *first)) {
+    return std::nullopt;
+  }
   auto later = std::next(write);
-  for (std::uint64_t i = 0; first != nullptr && later != writes_.end() && i < kLaterWritesMax;
-       ++i, ++later) {
+  for (std::uint64_t i = 0; later != writes_.end() && i < kLaterWritesMax; ++i, ++later) {
     const Write& retry = later->second;
     if (retry.sent < write->second.ended || retry.revision == Revision() ||
         retry.request.puts.size() != request.puts.size()) {
@@ -172,9 +197,7 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
     }
     if (const std::string harm = DescribeRepeat(*first, retry); !harm.empty()) {
       return Hint{absl::StrCat("repeated write: a write of ", Quoted(first->key),
-                               " had an unknown outcome, but took effect at revision ",
-                               first->id.revision.value, ", and its apparent retry at revision ",
-                               retry.revision.value, "; ", harm),
+                               DescribeBothEffects(first->id.revision, retry.revision), "; ", harm),
                   {CallEvidence(write->first), CallEvidence(later->first),
                    RevisionEvidence(first->id.revision), RevisionEvidence(retry.revision)},
                   request.is_conditional && IsUsualIncrement(store_, *first, retry.revision)};

@@ -52,6 +52,22 @@ class Program:
         self.member.try_call('kv/txn', {'compare': [{'key': b64(key), 'target': 'VALUE', 'value': b64(old)}],
                                         'success': [put_op(b64(key), b64(new))]})
 
+    def txn(self, branch, key, client=''):
+        """A write that reads `key` in its `branch`: a path of s (success) and f (failure). Upper case is not taken."""
+        encode = str.encode if client else b64
+        operations = [{'request_range': {'key': encode(key)}}]
+        for step in reversed(branch):
+            succeeds = step in 'sF'
+            txn = {'compare': [{'key': encode('absent'), 'target': 'VERSION', 'version': 0 if succeeds else 1}],
+                   'success': [put_op(encode(f'other/{len(operations)}{step}'), encode(''))], 'failure': []}
+            txn['success' if step in 'sS' else 'failure'] += operations
+            operations = [{'request_txn': txn}]
+        if client:
+            self.client('Range', key=b'absent')  # a connection with one request is no client of its own
+            self.client('Txn', **txn)
+        else:
+            self.member.call('kv/txn', txn)
+
     def watch(self, key, revision=0):
         request = {'create_request': {'key': b64(key), 'start_revision': revision}}
         self.streams.append(self.member.send('watch', request).getresponse())
@@ -150,6 +166,14 @@ GAP = 'watch k; inject break-watch for=0; put k'
     (f'{GAP}; read a z; watch k 3', ''),
     (f'{GAP}2; watch k', ''),
     ('read k; put k; watch k 2', ''),
+    (f'{GAP}; txn f k; watch k 3', ''),
+    (f'{GAP}; txn sf k; watch k 3', ''),
+    (f'{GAP}; txn F k; watch k 3', 'watch gap: .*broken watch.*'),
+    (f'{GAP}; txn Sf k; watch k 3', 'watch gap: .*broken watch.*'),
+    (f'{GAP}; swap k old new; watch k 3', ''),
+    ('txn f k client; put k; watch k', ''),
+    ('abandon q/1 job; put q/2 job; heal', 'repeated write: .*"q/1" took effect twice, at revisions 2 and 3, .*late.*'),
+    (f'inject lose-request; put k a; put k b; {LOSE}; put k a', ''),
     ('lock; expire; rival; put k', 'unfenced write: .*"lock" expired at revision 3.*"k" at revision 5.*'),
     ('lock lock/lock; expire; rival; put k', 'unfenced write: .*'),
     ('lock election/campaign; rival; inject expire-lease for=0 on=write; put k', 'unfenced write: .*'),
@@ -171,7 +195,9 @@ def test_hint(serve, steps, hint):
 
 @pytest.mark.parametrize('steps, hint', [
     ('read k; put k; watch k', 'watch gap: .*the read before it.*'),
+    ('put k; txn f k; delete k; watch k', 'watch gap: .*the read before it had reached only 2.* at revision 3'),
     (f'{GAP}; watch k; read k', ''),
+    (f'{GAP}; watch k; txn f k', ''),
 ])
 def test_read_next_to_a_watch_without_fail_on_hints(serve, steps, hint):
     # The two must be close in real time, so a busy machine may need another attempt.
@@ -202,6 +228,20 @@ COMPACTED = 'put k; put k; compact 3'
     ('register s/1; renew; revoke', ''),
     ('register s/1; renew; delete s/1; expire', ''),
     ('register s/1; expire', ''),
+    ('lock; renew; expire', ''),
+    ('lock lock/lock; renew; expire', ''),
+    ('lock election/campaign; renew; expire', ''),
+    ('lock; put_leased s/1; renew; expire', 'lost registration: "s/1" .*'),
+    ('txn s k; put k; watch k', 'watch gap: .*the read before it.*'),
+    ('txn fs k; put k; watch k', 'watch gap: .*the read before it.*'),
+    ('txn f k client; put k; watch k', 'watch gap: .*the read before it.*'),
+    ('txn F k; put k; watch k', ''),
+    ('txn sS k; put k; watch k', ''),
+    ('put k a; swap k b c; delete k; watch k', 'watch gap: .*the read before it.*'),
+    ('put k a; read k; swap k a b; watch k', 'watch gap: .*the read before it.*'),
+    ('put k a; read k; swap k a b; watch k 4', ''),
+    ('read lock; put lock; delete lock; txn f lock; watch lock 4', ''),
+    ('put lock; txn f lock; delete lock; lock; watch lock', ''),
     ('read k; put k; advance 2s; watch k', 'watch gap: .*the read before it.*'),
     ('lock; expire; put k', 'unfenced write: .*'),
     (f'put n 0; {LOSE}; swap n 0 5; swap n 5 10; swap n 10 15', 'repeated write: .*'),
