@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
+#include <span>
 #include <stdexcept>
 #include <utility>
 
@@ -18,6 +19,7 @@ namespace {
 constexpr std::size_t kNamesPerMethodMax = 12;
 constexpr std::size_t kDirectoriesPerMethodMax =
     64;  // Kubernetes has one for each type of resource
+constexpr std::uint64_t kAssumedLeasesMax = 3;
 constexpr std::int64_t kTtlSecondsMax = 1'000'000;
 
 // Keeps the directories of a pattern up to `depth`, and replaces the rest with a *. Nullopt keeps everything.
@@ -76,6 +78,10 @@ std::vector<CallSite> FindSites(const std::vector<std::vector<SeenRequest>>& run
   return sites;
 }
 
+void Include(std::uint64_t nth, CallSite::Span* span) {
+  *span = {span->first == 0 ? nth : std::min(span->first, nth), std::max(span->last, nth)};
+}
+
 // Counts as the trigger of a fault will, since patterns may overlap.
 void CountRequests(const std::vector<SeenRequest>& run, CallSite* site) {
   std::uint64_t nth = 0;
@@ -85,11 +91,28 @@ void CountRequests(const std::vector<SeenRequest>& run, CallSite* site) {
     }
     ++nth;
     for (std::size_t i = 0; i < kPreconditionCount; ++i) {
-      if (CallSite::Span& span = site->spans.at(i); request.held.at(i)) {
-        span = {span.first == 0 ? nth : std::min(span.first, nth), std::max(span.last, nth)};
+      if (request.held.at(i)) {
+        Include(nth, &site->spans.at(i));
       }
     }
+    const std::size_t ranks = std::min(request.leases, kLeaseRanksMax);
+    site->lease_spans.resize(std::max(site->lease_spans.size(), ranks));
+    for (std::size_t i = 0; i < ranks; ++i) {
+      Include(nth, &site->lease_spans[i]);
+    }
   }
+}
+
+nlohmann::json SpansToJson(std::span<const CallSite::Span> spans) {
+  nlohmann::json json = nlohmann::json::array();
+  for (const CallSite::Span& span : spans) {
+    json.push_back({span.first, span.last});
+  }
+  return json;
+}
+
+CallSite::Span SpanFromJson(const nlohmann::json& span) {
+  return {span.at(0), std::max(span.at(0).get<std::uint64_t>(), span.at(1).get<std::uint64_t>())};
 }
 
 std::string UnescapedText(const nlohmann::json& text) {
@@ -123,18 +146,24 @@ ProgramProfile ProfileOf(const std::vector<std::vector<SeenRequest>>& runs,
 
 ProgramProfile AssumedProfile(std::uint64_t requests, const std::string& prefix) {
   ProgramProfile profile{.longest_wait = Seconds(10)};
+  // Watches and keep-alives are rarer than reads and writes.
+  const std::uint64_t rare = std::max<std::uint64_t>(requests / 3, 1);
+  const std::uint64_t leases = std::min(rare, kAssumedLeasesMax);
   const auto add = [&](RequestKind kind, std::uint64_t count, const std::string& method = "") {
     CallSite& site = profile.sites.emplace_back();
     site.trigger = {
         .kind = method.empty() ? kind : RequestKind::kAny, .prefix = prefix, .method = method};
     site.kind = kind;
     site.spans.fill({1, count});
+    for (std::uint64_t rank = 1; rank <= std::min(count, leases); ++rank) {
+      site.lease_spans.push_back({rank, count});
+    }
   };
   add(RequestKind::kWrite, requests);
   add(RequestKind::kRead, requests);
-  add(RequestKind::kWatch, 1);
+  add(RequestKind::kWatch, rare);
   if (prefix.empty()) {
-    add(RequestKind::kLease, 1, "Lease.LeaseKeepAlive");
+    add(RequestKind::kLease, rare, "Lease.LeaseKeepAlive");
   }
   return profile;
 }
@@ -142,15 +171,12 @@ ProgramProfile AssumedProfile(std::uint64_t requests, const std::string& prefix)
 std::string WriteProfile(const ProgramProfile& profile) {
   nlohmann::json sites = nlohmann::json::array();
   for (const CallSite& site : profile.sites) {
-    nlohmann::json spans;
-    for (const CallSite::Span& span : site.spans) {
-      spans.push_back({span.first, span.last});
-    }
     sites.push_back({{"method", site.trigger.method},
                      {"key", absl::CEscape(site.trigger.key)},
                      {"prefix", absl::CEscape(site.trigger.prefix)},
                      {"kind", site.kind},
-                     {"spans", spans}});
+                     {"spans", SpansToJson(site.spans)},
+                     {"lease_spans", SpansToJson(site.lease_spans)}});
   }
   return nlohmann::json{{"sites", sites},
                         {"shortest_ttl_ns", profile.shortest_ttl.ns},
@@ -172,9 +198,10 @@ ProgramProfile ReadProfile(const std::string& text) {
                       .key = UnescapedText(each.at("key"))};
       each.at("kind").get_to(site.kind);
       for (std::size_t i = 0; i < kPreconditionCount; ++i) {
-        const nlohmann::json& span = each.at("spans").at(i);
-        site.spans.at(i) = {
-            span.at(0), std::max(span.at(0).get<std::uint64_t>(), span.at(1).get<std::uint64_t>())};
+        site.spans.at(i) = SpanFromJson(each.at("spans").at(i));
+      }
+      for (const nlohmann::json& span : each.at("lease_spans")) {
+        site.lease_spans.push_back(SpanFromJson(span));
       }
     }
     return profile;

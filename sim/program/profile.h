@@ -19,10 +19,14 @@ namespace lockstep::sim {
 enum class Precondition : std::uint8_t { kNone, kWatch, kLease, kToken };
 inline constexpr std::size_t kPreconditionCount = 4;
 
+// Faults choose among the first few leases, such as those of a lock's holder and of its first waiters.
+inline constexpr std::size_t kLeaseRanksMax = 4;
+
 struct SeenRequest {
   RequestInfo info;  // without values
   Duration timeout;
   std::array<bool, kPreconditionCount> held = {};  // by Precondition
+  std::size_t leases = 0;                          // that existed
 };
 
 // The requests with one method and one pattern of keys.
@@ -39,6 +43,7 @@ struct CallSite {
   RequestTrigger trigger;  // `nth` is unused
   RequestKind kind = RequestKind::kAny;
   std::array<Span, kPreconditionCount> spans = {};  // in which each precondition held
+  std::vector<Span> lease_spans = {};  // in which at least 1, 2 and so on leases existed
 };
 
 struct ProgramProfile {
@@ -51,7 +56,7 @@ struct ProgramProfile {
 ProgramProfile ProfileOf(const std::vector<std::vector<SeenRequest>>& runs,
                          const std::string& prefix);
 
-// Guesses the profile of a program that makes `requests` requests of each kind.
+// Guesses the profile of a program that makes `requests` reads and as many writes.
 ProgramProfile AssumedProfile(std::uint64_t requests, const std::string& prefix);
 
 // As JSON, and back. ReadProfile() throws std::runtime_error.

@@ -137,7 +137,8 @@ RequestInfo Program::Observe(Call& call, const std::string& request) {
   stuck_hints_.Sent(call.traced.number, connection, info, call.token());
   requests_.push_back({info,
                        call.head.timeout,
-                       {true, open_watch_streams_ > 0, !store.leases().empty(), !tokens_.empty()}});
+                       {true, open_watch_streams_ > 0, !store.leases().empty(), !tokens_.empty()},
+                       store.leases().size()});
   requests_.back().info.puts = RequestInfo::Puts();
   return info;
 }

@@ -96,7 +96,7 @@ class CommandSubject final : public ExternalSubject {
            : record.without_faults.contains(seed) ? call.not_triggered
            : record.pending.contains(seed)        ? call.pending
                                                   : call.tried)
-              .emplace_back(RowOf(fault.kind).name);
+              .push_back(NameOfSingleFault(fault));
         }
       }
       if (!singles_.empty()) {

@@ -83,11 +83,42 @@ const std::vector<FaultChoice>& FaultChoices() {
 
 bool IsKeepAlive(const CallSite& site) { return site.trigger.method == "Lease.LeaseKeepAlive"; }
 
+bool HasRank(FaultKind kind) {
+  return kind == FaultKind::kWithholdKeepAlives || kind == FaultKind::kRevokeLease;
+}
+
+// Returns the highest rank that a fault can have. An only lease needs none.
+std::size_t RanksAt(const FaultChoice& choice, const CallSite& site) {
+  return HasRank(choice.kind) && site.lease_spans.size() > 1 ? site.lease_spans.size() : 0;
+}
+
+// Returns the requests at which a fault can have an effect. A `rank` of 0 is none.
+const CallSite::Span& SpanOf(const FaultChoice& choice, const CallSite& site, std::size_t rank) {
+  return rank == 0 ? site.Where(choice.precondition) : site.lease_spans.at(rank - 1);
+}
+
 // A kind of fault, and the sites at which it can have an effect.
 struct FaultCandidate {
   const FaultChoice* choice;
   std::vector<const CallSite*> sites;
+  std::size_t rank = 0;
 };
+
+// Appends a candidate for each rank that one of `candidates` can have.
+std::vector<FaultCandidate> WithRanks(const std::vector<FaultCandidate>& candidates) {
+  std::vector<FaultCandidate> all = candidates;
+  for (std::size_t rank = 1; rank <= kLeaseRanksMax; ++rank) {
+    for (FaultCandidate ranked : candidates) {
+      ranked.rank = rank;
+      std::erase_if(ranked.sites,
+                    [&](const CallSite* site) { return RanksAt(*ranked.choice, *site) < rank; });
+      if (!ranked.sites.empty()) {
+        all.push_back(std::move(ranked));
+      }
+    }
+  }
+  return all;
+}
 
 class ProgramFaultGenerator {
  public:
@@ -107,15 +138,16 @@ class ProgramFaultGenerator {
   }
 
   std::vector<Fault> Singles() const {
+    const std::vector<FaultCandidate> candidates = WithRanks(candidates_);
     std::vector<Fault> faults;
     for (std::size_t round = 0; round < profile_.sites.size(); ++round) {
-      for (std::size_t i = 0; i < candidates_.size(); ++i) {
-        const auto& [choice, sites] = candidates_[i];
+      for (std::size_t i = 0; i < candidates.size(); ++i) {
+        const auto& [choice, sites, rank] = candidates[i];
         if (round < sites.size()) {
           // Programs set up first, so the last sites are the most interesting.
           const CallSite& site = *sites[sites.size() - 1 - (round + i) % sites.size()];
-          const CallSite::Span& span = site.Where(choice->precondition);
-          faults.push_back(Make(*choice, site, span.first + (span.last - span.first) / 3));
+          const CallSite::Span& span = SpanOf(*choice, site, rank);
+          faults.push_back(Make(*choice, site, span.first + (span.last - span.first) / 3, rank));
         }
       }
     }
@@ -170,7 +202,8 @@ class ProgramFaultGenerator {
     return std::min(durations.at(static_cast<std::size_t>(length)), options_.outage_max);
   }
 
-  Fault Make(const FaultChoice& choice, const CallSite& site, std::uint64_t nth) const {
+  Fault Make(const FaultChoice& choice, const CallSite& site, std::uint64_t nth,
+             std::size_t rank = 0) const {
     Fault fault{.at = kProgramStart,
                 .kind = choice.kind,
                 .lasts = DurationOf(choice.length),
@@ -186,16 +219,18 @@ class ProgramFaultGenerator {
     fault.amount = choice.kind == FaultKind::kSlowDisk        ? 100'000
                    : choice.kind == FaultKind::kStop          ? 1000
                    : choice.kind == FaultKind::kRestoreBackup ? 10
-                                                              : 0;
+                                                              : static_cast<std::int64_t>(rank);
     return fault;
   }
 
   Fault DrawOne(const FaultCandidate& candidate, Random& random) const {
     const FaultChoice& choice = *candidate.choice;
     const CallSite& site = *candidate.sites[random.Below(candidate.sites.size())];
-    const auto& [first, last] = site.Where(choice.precondition);
+    const std::size_t ranks = RanksAt(choice, site);
+    const std::size_t rank = ranks == 0 ? 0 : random.Below(ranks + 1);
+    const auto& [first, last] = SpanOf(choice, site, rank);
     // The last third stays quiet, so that the program can recover before its final checks.
-    Fault fault = Make(choice, site, first + random.Below((last - first) * 2 / 3 + 1));
+    Fault fault = Make(choice, site, first + random.Below((last - first) * 2 / 3 + 1), rank);
     if (fault.node == kCalledMember && random.Chance(1, 3)) {
       fault.node = kCurrentLeader;
     }
@@ -282,6 +317,12 @@ std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramPlanOption
 
 std::vector<Fault> SingleFaults(const ProgramProfile& profile, const ProgramPlanOptions& options) {
   return ProgramFaultGenerator(profile, options).Singles();
+}
+
+std::string NameOfSingleFault(const Fault& fault) {
+  std::string name(RowOf(fault.kind).name);
+  return HasRank(fault.kind) && fault.amount != 0 ? name + " rank=" + std::to_string(fault.amount)
+                                                  : name;
 }
 
 std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramProfile& profile,

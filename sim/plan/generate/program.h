@@ -37,9 +37,12 @@ Plan HealthyProgramPlan(std::int64_t nodes);
 // Returns the faults of a seed for a program whose calls are unknown.
 std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramPlanOptions& options);
 
-// Returns one fault of each kind at each call site at which it can have an effect. Any prefix of the result covers the
-// kinds and the sites evenly.
+// Returns one fault of each kind at each call site at which it can have an effect, and one more for each rank of a lease
+// where several leases exist. Any prefix of the result covers the kinds, the ranks and the sites evenly.
 std::vector<Fault> SingleFaults(const ProgramProfile& profile, const ProgramPlanOptions& options);
+
+// Distinguishes the single faults of one site: "crash", "revoke-lease rank=2".
+std::string NameOfSingleFault(const Fault& fault);
 
 // Returns one fault, one with a second during the recovery from it, or several.
 std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramProfile& profile,

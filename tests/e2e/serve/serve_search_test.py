@@ -43,6 +43,18 @@ def test_each_kind_meets_each_call_before_random_seeds(hunt):
     assert 'single faults: 2 of 5 tried, at 2 distinct calls' in hunt('config; job; true', flags + '2').stderr
 
 
+def test_each_rank_of_a_lease_is_a_single_fault(hunt):
+    """Three candidates queue, and the script fails only if the second one loses its lease."""
+    script = r"""queue() { call kv/put "{\"key\":\"$(printf lock/$1 | base64)\",\"lease\":$1}"; }
+        for id in 1 2 3; do call lease/grant "{\"ID\":$id,\"TTL\":60}" && queue $id; done
+        call kv/range '{"key":"bG9jay8x"}' && call kv/deleterange '{"key":"eA=="}' && queue 2"""
+    flags = '--faults revoke-lease --prefix x --seeds 4 --keep-going --no-shrink --jobs 2 --json'
+    summary = json.loads(hunt(script, flags, code=1).stdout)
+    assert [each['tried'] for each in summary['calls']] == [
+        ['revoke-lease', 'revoke-lease rank=1', 'revoke-lease rank=2', 'revoke-lease rank=3']]
+    assert summary['seed'] == 3
+
+
 def test_call_that_is_not_repeated_is_reported(hunt):
     output = hunt('mkdir first && config; job; true', '--faults lose-request --seeds 2 --probes').stdout
     assert '1 not triggered\n  on=KV.Range key=config\n    not triggered: lose-request' in output

@@ -45,7 +45,8 @@ SeenRequest Seen(const std::string& method, RequestKind kind, const std::string&
                  bool has_watch = false, bool has_lease = false) {
   return {.info = {.method = method, .kind = kind, .key = key, .ranges = {{key, ""}}},
           .timeout = Seconds(2),
-          .held = {true, has_watch, has_lease, false}};
+          .held = {true, has_watch, has_lease, false},
+          .leases = has_lease ? 1U : 0U};
 }
 
 // Puts three keys, then watches, grants a lease of `ttl` seconds, renews it, and puts nine more.
@@ -61,6 +62,18 @@ ProgramProfile RegistryProfile(std::int64_t ttl = 5) {
       requests.push_back(Seen("Lease.LeaseKeepAlive", RequestKind::kLease, "svc/1", true, true));
     }
   }
+  return ProfileOf({requests}, "");
+}
+
+// Five candidates each grant a lease and queue for a lock. Then one renews its lease.
+ProgramProfile QueueProfile() {
+  std::vector<SeenRequest> requests;
+  for (std::size_t leases = 1; leases <= 5; ++leases) {
+    requests.push_back(Seen("KV.Txn", RequestKind::kWrite, "lock/1", false, true));
+    requests.back().leases = leases;
+  }
+  requests.push_back(Seen("Lease.LeaseKeepAlive", RequestKind::kLease, "lock/1", false, true));
+  requests.back().leases = 2;
   return ProfileOf({requests}, "");
 }
 
@@ -106,6 +119,8 @@ TEST(ProgramProfile, SavedProfileGivesTheSameFaults) {
   const ProgramPlanOptions options = OptionsFor(FaultGroup::kAll);
   EXPECT_EQ(SingleFaults(ReadProfile(WriteProfile(RegistryProfile())), options),
             SingleFaults(RegistryProfile(), options));
+  EXPECT_EQ(SingleFaults(ReadProfile(WriteProfile(QueueProfile())), options),
+            SingleFaults(QueueProfile(), options));
   EXPECT_THROW(ReadProfile("{}"), std::runtime_error);
 }
 
@@ -134,6 +149,39 @@ TEST(ProgramFaults, SinglesMeetEachCallWhereTheyHaveAnEffect) {
     early.insert(faults[i].kind);
   }
   EXPECT_EQ(early, all);
+}
+
+TEST(ProgramFaults, EachRankIsASingleFaultWhereThatLeaseExists) {
+  const std::vector<Fault> faults = SingleFaults(QueueProfile(), OptionsFor(FaultGroup::kAll));
+  EXPECT_EQ(
+      DescribeKind(faults, FaultKind::kRevokeLease),
+      (std::vector<std::string>{"revoke-lease on=KV.Txn key=lock/* nth=2",
+                                "revoke-lease on=Lease.LeaseKeepAlive key=lock/* nth=1",
+                                "revoke-lease rank=1 on=KV.Txn key=lock/* nth=2",
+                                "revoke-lease rank=1 on=Lease.LeaseKeepAlive key=lock/* nth=1",
+                                "revoke-lease rank=2 on=KV.Txn key=lock/* nth=3",
+                                "revoke-lease rank=2 on=Lease.LeaseKeepAlive key=lock/* nth=1",
+                                "revoke-lease rank=3 on=KV.Txn key=lock/* nth=3",
+                                "revoke-lease rank=4 on=KV.Txn key=lock/* nth=4"}));
+  EXPECT_EQ(DescribeKind(faults, FaultKind::kWithholdKeepAlives).size(), 8U);
+}
+
+TEST(ProgramFaults, SeedsVaryTheRankAndTheKeepAlive) {
+  const ProgramPlanOptions options = {.kinds = {FaultKind::kWithholdKeepAlives}};
+  std::set<std::int64_t> ranks;
+  std::set<std::int64_t> blind_ranks;
+  std::set<std::uint64_t> keep_alives;
+  for (std::uint64_t seed = 1; seed <= 60; ++seed) {
+    ranks.insert(DrawProgramFaults(seed, QueueProfile(), options).front().amount);
+    const Fault blind = DrawProgramFaults(seed, options).front();
+    blind_ranks.insert(blind.amount);
+    if (const RequestTrigger trigger = blind.request.value(); !trigger.method.empty()) {
+      keep_alives.insert(trigger.nth);
+    }
+  }
+  EXPECT_EQ(ranks, (std::set<std::int64_t>{0, 1, 2, 3, 4}));
+  EXPECT_EQ(blind_ranks, (std::set<std::int64_t>{0, 1, 2, 3}));
+  EXPECT_GE(keep_alives.size(), 3U);
 }
 
 TEST(ProgramFaults, OutageOutlastsTheTtlUpToTheMaximum) {
