@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <exception>
 #include <optional>
+#include <set>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
@@ -22,9 +23,36 @@ namespace {
 
 namespace protobuf = google::protobuf;
 
+class LeaseIdPrinter final : public protobuf::TextFormat::FastFieldValuePrinter {
+ public:
+  void PrintInt64(std::int64_t id, protobuf::TextFormat::BaseTextGenerator* to) const override {
+    to->PrintString(LeaseIdText(id));
+  }
+};
+
+// Applies LeaseIdPrinter to the fields of `type` and of the messages in it. A member's ID is unsigned.
+void RegisterLeaseFields(const protobuf::Descriptor& type,
+                         std::set<const protobuf::Descriptor*>* visited,
+                         protobuf::TextFormat::Printer* printer) {
+  if (!visited->insert(&type).second) {
+    return;
+  }
+  for (int i = 0; i < type.field_count(); ++i) {
+    const protobuf::FieldDescriptor* const field = type.field(i);
+    if (field->message_type() != nullptr) {
+      RegisterLeaseFields(*field->message_type(), visited, printer);
+    } else if (field->cpp_type() == protobuf::FieldDescriptor::CPPTYPE_INT64 &&
+               (field->name() == "lease" || field->name() == "ID")) {
+      printer->RegisterFieldValuePrinter(field, std::make_unique<LeaseIdPrinter>().release());
+    }
+  }
+}
+
 // ShortDebugString() differs from run to run in newer releases of protobuf.
 std::string FieldsText(const protobuf::Message& message) {
   protobuf::TextFormat::Printer printer;
+  std::set<const protobuf::Descriptor*> visited;
+  RegisterLeaseFields(*message.GetDescriptor(), &visited, &printer);
   printer.SetSingleLineMode(true);
   printer.SetTruncateStringFieldLongerThan(60);
   std::string text;

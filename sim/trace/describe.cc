@@ -332,8 +332,14 @@ RaftEventText TextOfRaftEvent(raft::Event::Kind kind) {
 
 std::string NodeName(NodeId node) { return "n" + Number(node.value); }
 
+std::string LeaseIdText(std::int64_t id) {
+  const auto bits = static_cast<std::uint64_t>(id);
+  const std::uint64_t magnitude = id < 0 ? 0 - bits : bits;
+  return absl::StrCat(id < 0 ? "-" : "", magnitude < 10 ? "" : "0x", absl::Hex(magnitude));
+}
+
 std::string LeaseName(LeaseId lease) {
-  return "lease " + std::to_string(static_cast<std::int64_t>(lease.value));
+  return "lease " + LeaseIdText(static_cast<std::int64_t>(lease.value));
 }
 
 std::string Counted(std::uint64_t count, const std::string& noun) {

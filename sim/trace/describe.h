@@ -20,7 +20,9 @@ namespace lockstep::sim {
 
 // "n2", as traces name nodes.
 std::string NodeName(NodeId node);
-// "lease 7", with the signed ID that etcd's API shows.
+// "7" or "0x694d7a": the signed ID of etcd's API, in hexadecimal, as etcdctl and the keys of locks have it.
+std::string LeaseIdText(std::int64_t id);
+// "lease 0x694d7a".
 std::string LeaseName(LeaseId lease);
 // "1 event", "2 events". `noun` has a regular plural.
 std::string Counted(std::uint64_t count, const std::string& noun);

@@ -73,6 +73,7 @@ class Story {
     this.deriveNodes();
     this.deriveRelations();
     this.deriveFaults();
+    if (this.isAboutProgram) delayArrivals(this);
   }
 
   what(i) { return this.packed.strings[this.packed.what[i]]; }
@@ -305,7 +306,7 @@ class Story {
       const lasts = / for=([0-9.]+)/.exec(text);
       const to = end > i ? this.time[end] : lasts ? Math.min(this.end, from + Number(lasts[1]) * 1e6) : from;
       return {what: this.what(i), node: this.node[i], peer: this.peer[i], group: this.packed.group[i], client: this.client[i],
-              from, to, event: i, text};
+              from, to, event: i, endEvent: end > i ? end : -1, text};
     });
     this.faultsByKey = new Map(this.faults.map((fault) => [this.keyOf(fault.event), fault]));
     this.faultKinds = [...new Set(this.faults.map((fault) => fault.what))].sort();

@@ -122,7 +122,7 @@ class ProgramView {
       const before = call.requests.filter((i) => i < run.startEvent);
       const requests = [...new Set(before.map((i) => run.rowOf(i).request))].slice(-SHOWN.streamRequests);
       const end = call.return < 0 ? ['still open at the end'] :
-        [`ended at ${this.when(call.return)}${call.result ? ': ' : ''}`, this.result(run.rowOf(call.return))];
+        [`ended at ${this.when(run.arrivalOf(call.return))}${call.result ? ': ' : ''}`, this.result(run.rowOf(call.return))];
       return this.line(call.invoke, 'call', element('td', {}, ...this.request({call, verb: '', request: requests.join(' ')})), element('td', {}, ...end));
     });
     if (streams.length > SHOWN.streams) lines.push(this.remark(`and ${counted(streams.length - SHOWN.streams, 'more stream')}`));

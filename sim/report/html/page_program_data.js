@@ -32,6 +32,43 @@ function assignClients(story) {
   }
 }
 
+// Returns the event at which the program sends the request that triggers a fault, or -1. Both have the same time.
+function triggerOf(story, fault) {
+  const K = story.KIND;
+  for (let i = fault.event; i >= 0 && story.time[i] === fault.from; --i) {
+    const isRequest = story.kind[i] === K.call || (story.kind[i] === K.note && story.what(i) === 'request');
+    if (isRequest && story.client[i] >= 0) return i;
+  }
+  return -1;
+}
+
+// The trace has the time at which a member responds, but a silent connection delays that. Sets `story.arrivals`, which
+// maps each delayed response and end of a call to the event at which it reaches the program, or to -1 if it never does.
+function delayArrivals(story) {
+  const K = story.KIND, connectionAt = (i) => connectionOf(story, story.callOf(i).invoke);
+  const isReset = (i) => story.kind[i] === K.call_end && story.text(i).endsWith('connection reset');
+  const faults = story.faults.filter((fault) => ['cut-off', 'silence-connection', 'half-open'].includes(fault.what))
+    .map((fault) => ({...fault, trigger: triggerOf(story, fault)}));
+  // A half-open connection has lost its calls, and hides that. Any other reset closes a connection at once.
+  const holds = (fault, i) => fault.what === 'half-open' ? isReset(i) && story.time[i] === fault.from :
+    !isReset(i) && (fault.what === 'cut-off' || (fault.trigger >= 0 && connectionAt(fault.trigger) === connectionAt(i)));
+  const arrivalOf = (i, at) => {
+    const fault = faults.find((each) => each.event < at && (each.endEvent < 0 || at < each.endEvent) && holds(each, i));
+    return !fault ? at : fault.endEvent < 0 ? -1 : arrivalOf(i, fault.endEvent);
+  };
+  story.arrivals = new Map();
+  for (const i of story.eventsOfKind(K.note, K.call_end)) {
+    const call = story.client[i] >= 0 && story.callOf(i), isEnd = story.kind[i] === K.call_end;
+    const isSent = isEnd ? !story.text(i).endsWith('closed by the program') : story.what(i) === 'response';
+    const arrival = call && isSent ? arrivalOf(i, i) : i;
+    if (arrival === i) continue;
+    const isLost = !isEnd && call.return >= 0 && call.return < arrival && isReset(call.return);
+    story.arrivals.set(i, isLost ? -1 : arrival);
+    if (isEnd) Object.assign(call, arrival < 0 ? {to: story.end, outcome: 'in flight', return: -1} : {to: story.time[arrival]});
+  }
+  story.notes = story.notes.filter((i) => !story.arrivals.has(i));
+}
+
 // Merges rows with the same key into the first of them.
 function mergeRows(rows) {
   const merged = new Map();
@@ -75,11 +112,9 @@ class ProgramRun {
     this.story = story;
     this.readVerdict();
     this.readCalls();
-    // A request triggers its fault at the same instant.
     this.faults = story.faults.map((fault, at) => {
-      let i = fault.event;
-      while (i >= 0 && story.time[i] === fault.from && !this.isRequest(i)) --i;
-      return {...fault, number: at + 1, met: story.time[i] === fault.from ? this.rowOf(i) : null};
+      const trigger = triggerOf(story, fault);
+      return {...fault, number: at + 1, met: trigger >= 0 ? this.rowOf(trigger) : null};
     });
     // Times are relative to the first fault, or else to the first call.
     this.startEvent = this.faults[0]?.event ?? this.calls.keys().next().value ?? 0;
@@ -117,12 +152,16 @@ class ProgramRun {
       const call = this.callOf(i);
       if (story.kind[i] === K.note && this.isRequest(i)) call.requests.push(i);
       // A unary call has one row, at its start.
-      if (story.kind[i] !== K.call_end || call.isStream) client.events.push(i);
+      if ((story.kind[i] !== K.call_end || call.isStream) && this.arrivalOf(i) >= 0) client.events.push(i);
     }
+    for (const client of clients.values()) client.events.sort((a, b) => this.arrivalOf(a) - this.arrivalOf(b));
     this.clients = [...clients.values()].sort((a, b) => a.number - b.number);
   }
 
   callOf(i) { return this.calls.get(this.story.callOf(i)?.invoke); }
+
+  // The event at which the program experiences event i; -1 if it never does.
+  arrivalOf(i) { return this.story.arrivals.get(i) ?? i; }
 
   // Whether the program begins a call, or sends a message on a stream.
   isRequest(i) {
@@ -133,8 +172,8 @@ class ProgramRun {
   // Describes a unary call with its result, or one event of a stream. `outcome` is that of a unary call; on a
   // stream it is "canceled" (a watch), "no lease" (a keep-alive), "broken" (the stream itself), or else empty.
   rowOf(i) {
-    const {story} = this, call = this.callOf(i);
-    const row = {event: i, lastEvent: i, count: 1, client: story.client[i], call, verb: '', request: '', result: '', outcome: ''};
+    const {story} = this, call = this.callOf(i), event = this.arrivalOf(i);
+    const row = {event, lastEvent: event, count: 1, client: story.client[i], call, verb: '', request: '', result: '', outcome: ''};
     if (!call.isStream) {
       Object.assign(row, {request: call.request, result: call.result, outcome: call.outcome});
     } else if (i === call.invoke) {
@@ -145,7 +184,7 @@ class ProgramRun {
     } else {
       const message = story.text(i).slice(`-> ${call.method} `.length);
       const isCanceled = /^\{ (watch_id: -?\d+ )?(created: true )?canceled: true/.test(message);
-      const lacksLease = call.method === 'Lease.LeaseKeepAlive' && /^\{ ID: -?\d+ \}/.test(message);  // a TTL of 0 is not printed
+      const lacksLease = call.method === 'Lease.LeaseKeepAlive' && /^\{ ID: -?\w+ \}/.test(message);  // a TTL of 0 is not printed
       Object.assign(row, this.isRequest(i) ? {verb: 'sends', request: message} :
         {verb: 'receives', result: message, outcome: isCanceled ? 'canceled' : lacksLease ? 'no lease' : ''});
     }
@@ -168,7 +207,7 @@ class ProgramRun {
     for (const i of events) {
       const faults = [];
       // A fault's row precedes that of the call that it met.
-      while (next < this.faults.length && (this.faults[next].met ?? this.faults[next]).event <= i) faults.push(this.faults[next++]);
+      while (next < this.faults.length && (this.faults[next].met ?? this.faults[next]).event <= this.arrivalOf(i)) faults.push(this.faults[next++]);
       if (faults.length) rows.push({faults, event: faults[0].event, count: 0});
       rows.push(this.rowOf(i));
     }

@@ -9,7 +9,7 @@ from selenium import webdriver  # type: ignore[import]
 from selenium.webdriver.chrome.service import Service  # type: ignore[import]
 from selenium.webdriver.common.by import By  # type: ignore[import]
 
-from harness import run
+from harness import b64, run
 from optional_tools import require
 
 pytest_plugins = ['serve_fixtures']
@@ -161,6 +161,40 @@ def test_passing_run_has_no_message(page, sim, tmp_path, flags, faults):
     assert 'passed' in page.find('#verdict').text and not page.texts('#message, #output')
     assert faults in page.find('#faults').text and 'KV.Put' in ''.join(page.texts('.calls'))
     assert not page.shows_cluster()
+
+
+def test_lease_ids_have_the_form_of_the_keys_of_locks(page, serve, tmp_path):
+    cluster = serve('--html', tmp_path / 'run.html')
+    lease = cluster[1].call('lease/grant', {'TTL': 60})['ID']
+    cluster[1].call('lock/lock', {'name': b64('lock'), 'lease': lease})
+    cluster[1].call('lease/revoke', {'ID': lease})
+    cluster[1].call('lease/keepalive', {'ID': lease})
+    cluster.finish()
+    page.open(tmp_path / 'run.html')
+    calls = page.find('.calls').text
+    for text in f'lock/{int(lease):x}', f'lease: {int(lease):#x}', f'ID: {int(lease):#x}', 'lease not found':
+        assert text in calls
+    page.find('#unfold').click()
+    assert not re.search(rf'(lease|ID):? {lease}\b', ' '.join(page.js(
+        'Array.from({length: lockstep.count}, (_, i) => lockstep.text(i))')))
+
+
+@pytest.mark.parametrize('heals', [True, False], ids=['healed', 'until the end'])
+@pytest.mark.parametrize('fault', ['cut-off', 'half-open'])
+def test_client_receives_nothing_while_its_connection_is_silent(page, serve, tmp_path, fault, heals):
+    cluster = serve('--html', tmp_path / 'run.html')
+    member = cluster[1]
+    member.call('kv/put', {'key': b64('k'), 'lease': member.call('lease/grant', {'TTL': 60})['ID']})
+    stream = member.send('watch', {'create_request': {'key': b64('k')}}).getresponse()
+    stream.readline()
+    cluster.inject(f'{fault} for=forever')
+    cluster.control('advance', '100s')  # the key expires after 60 s
+    if heals:
+        cluster.control('heal')
+    cluster.finish()
+    page.open(tmp_path / 'run.html')
+    rows = [text for text in page.texts('.calls .call') if re.search('receives Watch|connection reset', text)]
+    assert [float(re.match(r'\+(\S+) s', text)[1]) >= 100 for text in rows] == [True] * heals
 
 
 def test_failed_oracle_keeps_the_view_of_the_cluster(page, report, tmp_path):
