@@ -165,7 +165,9 @@ std::string CoarseCauseOf(const Failure& failure) {
   std::string place;
   bool in_number = false;
   bool in_quotes = false;
-  for (const char c : failure.text.substr(0, failure.text.find('\n'))) {
+  static const std::regex lease_id(R"(\b0x[0-9a-f]+)");
+  for (const char c :
+       std::regex_replace(failure.text.substr(0, failure.text.find('\n')), lease_id, "0")) {
     if (c == '"') {
       in_quotes = !in_quotes;
       place += in_quotes ? "\"" : "*\"";

@@ -150,6 +150,7 @@ TEST(RunReportTest, FailuresThatDifferInNumbersHaveOneCause) {
   EXPECT_NE(CauseOf({"election-safety", "node 3 leads term 4 twice"}), CauseOf(failure));
   EXPECT_EQ(CauseOf({"linearizability", "key \"k7\" held \"a b\" at 1.5"}),
             "linearizability: key \"*\" held \"*\" at N.N");
+  EXPECT_EQ(CauseOf({"lease-expiry", "lease 0x6a1f expired"}), "lease-expiry: lease N expired");
 }
 
 TEST(RunReportTest, AssertionsFailTheSameWayOnlyInOnePlace) {
