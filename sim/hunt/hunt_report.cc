@@ -187,13 +187,14 @@ void PrintDoubtfulSeeds(const HuntRecord& record, std::string& text) {
         Counted(record.pending.size(), "seed"), kSettleAdvice);
   }
   if (!record.starved.empty()) {
-    const auto failed = std::ranges::count_if(record.failures, [&](const HuntFailure& failure) {
-      return record.starved.contains(failure.seed);
-    });
+    const auto is_starved = [&record](std::uint64_t seed) { return record.starved.contains(seed); };
+    const auto failed = std::ranges::count_if(record.failures, is_starved, &HuntFailure::seed);
+    const auto unfinished = std::ranges::count_if(record.under_way, is_starved);
     absl::StrAppendFormat(&text,
-                          "warning: repeated %s that failed while the host was starved, and %d "
-                          "failed again; use fewer --jobs, or an idle machine\n",
-                          Counted(record.starved.size(), "seed"), failed);
+                          "warning: %s failed while the host was starved; when repeated, %d passed "
+                          "and %d failed; use fewer --jobs, or an idle machine\n",
+                          Counted(record.starved.size(), "seed"),
+                          std::ssize(record.starved) - failed - unfinished, failed);
   }
 }
 

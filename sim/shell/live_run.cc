@@ -226,6 +226,9 @@ class LiveRun {
 
   void Handle(ProgramInput input) {
     input.at = CeilToMicroseconds(std::max(world_->now(), batch_time_));
+    if (starvation_ && input.begins_call() && result_.calls == 0) {
+      starvation_.emplace();  // a slow start, such as a compilation, fails no test
+    }
     result_.calls += input.begins_call() ? 1 : 0;
     Record(input);
     Feed(input);

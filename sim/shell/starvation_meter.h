@@ -26,7 +26,7 @@ class StarvationMeter {
   // Returns the longest wait of a thread since the last call.
   Duration SampleWaits();
 
-  const Stopwatch watch_;
+  Stopwatch watch_;
   Duration next_sample_;
   std::map<pid_t, Duration> waits_;  // the total of each thread at the last sample
   Duration delay_;                   // the sum of each sample's longest wait

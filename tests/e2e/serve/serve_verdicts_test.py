@@ -141,9 +141,11 @@ def test_generated_fault_may_divert_the_program_from_a_given_one(script, code):
 
 # ---- A starved host
 
-@pytest.mark.parametrize('code', [0, 1])
-def test_stall_is_reported_with_a_failure(script, code):
-    assert (STARVED in script('serve', f'stall; exit {code}', code=code).stderr) == bool(code)
+@pytest.mark.parametrize('text, code, is_starved', [
+    ('put; stall; true', 0, False), ('put; stall; false', 1, True), ('stall; false', 1, True),
+    ('stall; put; false', 1, False)])
+def test_stall_is_reported_with_a_failure_unless_it_precedes_the_first_call(script, text, code, is_starved):
+    assert (STARVED in script('serve', text, code=code).stderr) == is_starved
 
 
 def test_waiting_for_a_processor_is_reported(script):
@@ -157,7 +159,7 @@ def test_waiting_for_a_processor_is_reported(script):
 
 
 @pytest.mark.parametrize('text, message', [
-    ('put || ! mkdir once || { stall; false; }', '1 seed that failed while the host was starved, and 0 failed'),
+    ('put || ! mkdir once || { stall; false; }', 'the host was starved; when repeated, 1 passed and 0 failed'),
     ('put; ! mkdir once || { stall; false; }', 'the run without faults will be repeated')], ids=['seed', 'healthy run'])
 def test_hunt_repeats_a_starved_failure(script, tmp_path, text, message):
     result = script('hunt --faults lose-request --seeds 1 --out out', text)
