@@ -58,12 +58,8 @@ endif
 
 sim_main_deps = quick_deps + [sim_cli_dep]
 if with_grpc
-  sim_shell_src = files('shell/child.cc', 'shell/client_process.cc', 'shell/command_hunt.cc', 'shell/command_runner.cc',
-    'shell/control.cc', 'shell/fault_shrinker.cc', 'shell/front.cc', 'shell/live_run.cc', 'shell/member_ports.cc',
-    'shell/private_network.cc', 'shell/serve.cc', 'shell/stand_in.cc', 'shell/stand_in_process.cc',
-    'shell/crash_trace.cc', 'shell/journal.cc', 'shell/settler.cc', 'shell/starvation_meter.cc', 'shell/unused_faults.cc',
-    'shell/test_output.cc', 'shell/wire.cc')
-  sim_main_deps += server_dep
+  subdir('shell')
+  sim_main_deps += sim_shell_deps
 else
   sim_shell_src = []
   sim_main_deps += declare_dependency(compile_args : '-DLOCKSTEP_CORE_ONLY')

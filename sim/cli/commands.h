@@ -20,6 +20,8 @@
 
 namespace lockstep::sim {
 
+enum class ClockKind : std::uint8_t { kReal, kVirtual, kExact };
+
 // The flags of `serve`, which `hunt` with a command shares in part (docs/simulator/serve.md).
 struct ServeCommand {
   std::vector<std::string> command;
@@ -35,6 +37,9 @@ struct ServeCommand {
   bool uses_stand_in = false;
   std::optional<Duration> timeout;
   bool fails_on_hints = false;
+  ClockKind clock = ClockKind::kReal;
+  std::optional<std::uint64_t> schedule;  // these two are for the exact clock
+  bool double_check = false;
   std::optional<std::string> record;  // output paths
   std::optional<std::string> html;
 };
@@ -46,6 +51,7 @@ struct ShellCommands {
   int (*hunt)(const ServeCommand& command, HuntOptions options, const std::string& program);
   void (*control)(const std::string& url, const std::string& verb, const std::string& argument);
   int (*stand_in)(const std::string& directory, const std::vector<std::string>& arguments);
+  int (*traced)(const std::vector<std::string>& command);
 };
 
 // `application` is null for lockstep-sim. `shell` is null in a build without sim/shell.

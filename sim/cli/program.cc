@@ -104,6 +104,12 @@ class ServeCommandLine {
     AddSharedFlags(serve_);
     serve_->add_option("--plan", command_.plan_file, "Path to a plan with the settings and faults")
         ->excludes(seed, "--faults", "--prefix", "--nodes", "--outage-max");
+    serve_->add_option("--schedule", command_.schedule,
+                       "Seed of the threads' order and of all randomness, with --clock exact; "
+                       "default: --seed, or 1");
+    serve_->add_flag(
+        "--double-check", command_.double_check,
+        "Run twice, and fail if the output or the recording differs; needs --clock exact");
     serve_->add_option("--record", command_.record, "Path to write a plan to that replays the run");
     serve_->add_option("--html", command_.html, "Path to write an HTML report of the run to");
     hunt_flags_ = AddSharedFlags(hunt);
@@ -114,6 +120,9 @@ class ServeCommandLine {
     // The script that --stand-in creates runs this.
     stand_in_ = app->add_subcommand("stand-in")->group("");
     stand_in_->add_option("DIRECTORY", stand_in_directory_)->required();
+
+    // A virtual clock runs this under its tracer.
+    traced_ = app->add_subcommand("traced")->group("");
 
     controls_ = {
         app->add_subcommand("inject", "Inject a fault into a served cluster"),
@@ -134,8 +143,9 @@ class ServeCommandLine {
   // Takes the arguments after "--". Returns the number of those before it.
   int TakeCommand(int argc, char** argv) {
     char** const dashes = std::find(argv, argv + argc, std::string_view("--"));
-    if (dashes == argv + argc || (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name() &&
-                                  argv[1] != stand_in_->get_name())) {
+    if (dashes == argv + argc ||
+        (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name() &&
+         argv[1] != stand_in_->get_name() && argv[1] != traced_->get_name())) {
       return argc;
     }
     command_.command.assign(dashes + 1, argv + argc);
@@ -145,7 +155,8 @@ class ServeCommandLine {
     return static_cast<int>(dashes - argv);
   }
 
-  void Validate(const ShellCommands* shell) {
+  void Validate(const ShellCommands* shell, const HuntOptions& hunt) {
+    command_.double_check = hunt.double_check && has_command();
     if (shell != nullptr) {
       shell->plan_of(command_);
     }
@@ -153,6 +164,7 @@ class ServeCommandLine {
   }
 
   bool has_command() const { return !command_.command.empty(); }
+  bool has_real_clock() const { return command_.clock == ClockKind::kReal; }
 
   // Returns nullopt if another command was given.
   std::optional<int> Run(const ShellCommands* shell, const HuntOptions& hunt,
@@ -160,7 +172,7 @@ class ServeCommandLine {
     const auto control =
         std::ranges::find_if(controls_, [](CLI::App* each) { return each->parsed(); });
     if (!serve_->parsed() && control == controls_.end() && command_.command.empty()) {
-      if (stand_in_->parsed()) {
+      if (stand_in_->parsed() || traced_->parsed()) {
         throw UsageError("expected a command after --");
       }
       for (const CLI::Option* const flag : hunt_flags_) {
@@ -187,6 +199,10 @@ class ServeCommandLine {
       return shell->stand_in(stand_in_directory_,
                              {command_.command.begin() + 1, command_.command.end()});
     }
+    if (traced_->parsed()) {
+      return shell->traced(command_.command);
+    }
+    command_.double_check |= hunt.double_check;
     ParseTimes();
     return serve_->parsed() ? shell->serve(command_, program)
                             : shell->hunt(command_, hunt, program);
@@ -220,8 +236,8 @@ class ServeCommandLine {
             ->check(CLI::Range(1, 9))
             ->capture_default_str(),
         app->add_option("--outage-max", outage_max_,
-                        "Maximum duration of a generated fault; default: 15s, or 500ms with "
-                        "transparent faults"),
+                        "Maximum duration of a generated fault; default: 15s, more than the "
+                        "shortest TTL in virtual time, or 500ms with transparent faults"),
         app->add_option(
                "--port", command_.first_port,
                "Port of the first member; the others and the control port follow. Default: "
@@ -235,6 +251,16 @@ class ServeCommandLine {
                "--stand-in", command_.uses_stand_in,
                "Replace the etcd program that the command starts, instead of serving a cluster")
             ->excludes("--nodes", "--port", "--endpoints"),
+        app->add_option_function<std::string>(
+               "--clock",
+               [this](const std::string& name) {
+                 command_.clock = name == "exact"     ? ClockKind::kExact
+                                  : name == "virtual" ? ClockKind::kVirtual
+                                                      : ClockKind::kReal;
+               },
+               "The command's clock: virtual skips all waiting, and exact also repeats each run "
+               "exactly; default: real")
+            ->check(CLI::IsMember({"real", "virtual", "exact"})),
         app->add_option("--timeout", timeout_,
                         "Time after which the command is ended and has failed"),
         app->add_flag("--fail-on-hints", command_.fails_on_hints,
@@ -250,6 +276,7 @@ class ServeCommandLine {
   CLI::App* const hunt_;
   CLI::App* const serve_;
   CLI::App* stand_in_ = nullptr;
+  CLI::App* traced_ = nullptr;
   std::vector<CLI::Option*> hunt_flags_;
   std::vector<CLI::App*> controls_;
 };
@@ -321,11 +348,12 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")->capture_default_str();
   bool has_auto_jobs = true;
   AddJobs(hunt_app, hunt.jobs, &has_auto_jobs,
-          "Number of parallel runs; default: auto, which is one per processor or, with a command, "
+          "Number of parallel runs; default: auto, which is one per processor or, with a command "
+          "in real time, "
           "as many as keep the processors busy");
   hunt_app->add_option("--junit", hunt.junit, "Path to write a summary to, in JUnit's XML");
   hunt_app->add_flag("--double-check", hunt.double_check,
-                     "Run each seed twice and compare the traces");
+                     "Run each seed twice and compare the traces; a command needs --clock exact");
   add_beyond(hunt_app, &hunt.budget);
   auto* hunt_plan = hunt_app
                         ->add_option("--plan", hunt.plan_file,
@@ -512,8 +540,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
         throw UsageError("--changed-since excludes a command after --");
       }
       hunt.shrink_time = Seconds(300);  // one run may wait for a minute
-      hunt.adapts_jobs = has_auto_jobs;
-      hunt.jobs = has_auto_jobs ? 2 : hunt.jobs;
+      hunt.adapts_jobs = has_auto_jobs && serve->has_real_clock();
+      hunt.jobs = hunt.adapts_jobs ? 2 : hunt.jobs;
     }
     hunt.shrink_time = ParseTime(hunt_shrink_time).value_or(hunt.shrink_time);
     if (!hunt.seeds.has_value() && !hunt.time.has_value()) {
@@ -533,7 +561,7 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
     }
     if (hunt_dry_run) {
       if (serve.has_value()) {
-        serve->Validate(shell);
+        serve->Validate(shell, hunt);
       }
       std::printf("the options are valid\n");
       return kExitClean;

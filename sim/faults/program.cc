@@ -297,6 +297,14 @@ const std::vector<FaultRow>& ProgramFaultRows() {
        .lasts = true,
        .corrupts_files = true,
        .begin = ReplaceWithNewMember},
+      {.kind = FaultKind::kKillClient,
+       .name = "kill-client",
+       .help = "The process that has sent the request gets SIGKILL. When the fault ends, it starts "
+               "again with the same arguments, environment, directory and output.",
+       .lasts = true,
+       .needs_request = true,
+       .begin = BeginInShell,
+       .end = EndInShell},
   };
   return rows;
 }

@@ -142,6 +142,7 @@ enum class FaultKind : std::uint8_t {
   kRevokeLease,
   kRestoreBackup,
   kNewMember,
+  kKillClient,
 };
 
 // Fault::amount of kTamper.

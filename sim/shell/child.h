@@ -1,51 +1,63 @@
-// Runs the user's command below a supervisor process, which ends all of the command's descendants when the command
-// exits, when asked to, and when this process dies.
+// Runs the user's command below a supervisor (supervisor.h), and collects its output.
 
 #ifndef LOCKSTEP_SIM_SHELL_CHILD_H_
 #define LOCKSTEP_SIM_SHELL_CHILD_H_
 
 #include <sys/types.h>
 
-#include <map>
-#include <optional>
+#include <array>
+#include <cstdint>
+#include <functional>
 #include <string>
+#include <thread>
 #include <vector>
+
+#include "net/shell/mutex.h"
+#include "sim/shell/descriptor.h"
+#include "sim/shell/supervisor.h"
 
 namespace lockstep::sim {
 
-// Changes of the environment. A variable without a value is removed.
-using Environment = std::map<std::string, std::optional<std::string>>;
+// What becomes of the command's standard output and error. Unless it inherits them, it reads nothing.
+enum class CommandOutput : std::uint8_t {
+  kInherited,
+  kCaptured,
+  kCopied,  // captured, and passed on
+};
 
 class Child {
  public:
-  struct Exit {
-    int status = 0;            // as from waitpid()
-    int exec_error = 0;        // the errno if the command could not be started
-    int leftovers = 0;         // descendants that were still running
-    bool was_stopped = false;  // Stop() came first
-  };
-
-  // Forks the supervisor. With `captures`, the command reads nothing, and writes to output(). Throws std::system_error.
+  // Forks the supervisor. Throws std::system_error.
   // REQUIRES: this process has one thread.
-  Child(const std::vector<std::string>& command, const Environment& environment, bool captures);
+  Child(const std::vector<std::string>& command, const Environment& environment,
+        CommandOutput output);
   // Calls Stop(), and waits for the supervisor.
   ~Child();
   Child(const Child&) = delete;
   Child& operator=(const Child&) = delete;
 
-  void Start() const;
-  // Sends SIGTERM, and SIGKILL two seconds later. Does not block.
+  // Another thread calls `on_exit` once the command and all its descendants have ended.
+  void Start(std::function<void(CommandExit)> on_exit);
+  // Sends SIGTERM, and SIGKILL two seconds later. None of these three blocks.
   void Stop() const;
-  // Returns nullopt until the command and all its descendants have ended. Does not block.
-  std::optional<Exit> Poll();
-  // The end of the standard output and error so far.
-  const std::string& output() const { return output_; }
+  // Sends SIGKILL to a process of the command, and later starts it again as it was started.
+  void Kill(const server::ProcessEntry& process) const;
+  void Restart(const server::ProcessEntry& process) const;
+  // The end of the captured output so far.
+  std::string output() const;
 
  private:
+  void Send(const SupervisorOrder& order) const;
+  CommandExit AwaitExit();
+  void CopyOutput(std::size_t pipe);
+
+  const bool passes_output_on_;
   pid_t supervisor_ = 0;
-  int socket_ = -1;
-  int output_pipe_ = -1;
-  std::string output_;
+  Descriptor socket_;
+  std::array<Descriptor, 2> pipes_;
+  mutable net::Mutex mutex_;
+  std::string output_ ABSL_GUARDED_BY(mutex_);
+  std::thread thread_;
 };
 
 }  // namespace lockstep::sim

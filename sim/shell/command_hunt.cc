@@ -49,7 +49,7 @@ class CommandSubject final : public ExternalSubject {
 
   RunResult Run(std::uint64_t seed) const override {
     LiveResult result =
-        runner_.RunInWorker(FaultsOf(seed), hunt_.folder ? SeedDirectory(seed) : "");
+        runner_.RunInWorker(FaultsOf(seed), seed, hunt_.folder ? SeedDirectory(seed) : "");
     if (!result.run.failure.has_value()) {
       PrintLog(seed, result);
       Discard(seed);
@@ -72,7 +72,8 @@ class CommandSubject final : public ExternalSubject {
   }
 
   std::string ToRepeat(std::uint64_t seed, const Failure& failure) const override {
-    return CommandLine(BegunFaults(FaultsOf(seed), failure), command_.timeout.has_value());
+    return CommandLine(BegunFaults(FaultsOf(seed), failure), seed,
+                       command_.timeout || failure.text.starts_with(kTimedOut));
   }
 
   std::string Identity() const override {
@@ -80,7 +81,7 @@ class CommandSubject final : public ExternalSubject {
         absl::StrJoin(generation_.kinds, ",",
                       [](std::string* to, FaultKind kind) { *to += RowOf(kind).name; }),
         " ", generation_.outage_max.ns, " ", ShellQuoted(command_.prefix), " ",
-        CommandLine(given_, command_.timeout.has_value()));
+        CommandLine(given_, 0, command_.timeout.has_value()));
   }
 
   std::vector<CallCoverage> Coverage(const HuntRecord& record) const override {
@@ -107,12 +108,12 @@ class CommandSubject final : public ExternalSubject {
   }
 
   Investigation Investigate(std::uint64_t seed, const Failure& failure) const override {
-    const bool shrinks =
-        hunt_.shrink && !Interrupted() && failure.property != kCrash && failure.property != kHang;
+    const bool shrinks = hunt_.shrink && !Interrupted() && failure.property != kCrash &&
+                         failure.property != kHang && failure.property != kEscape;
     ShrunkFaults shrunk;
     if (shrinks) {
       absl::FPrintF(stderr, "shrinking seed %d\n", seed);
-      shrunk = ShrinkFaults(runner_, FaultsOf(seed), failure, hunt_.shrink_time);
+      shrunk = ShrinkFaults(runner_, FaultsOf(seed), seed, failure, hunt_.shrink_time);
     }
     if (!shrunk.failed_run.has_value()) {
       return {.explanation =
@@ -122,15 +123,15 @@ class CommandSubject final : public ExternalSubject {
     }
     const Failure& again = shrunk.failed_run->run.failure.value();
     const std::vector<Fault> faults = BegunFaults(shrunk.faults, again);
-    return {
-        .explanation = absl::StrCat(
-            "  shrunk to ", Counted(faults.size(), "fault"), ", and ", DescribeRate(shrunk),
-            ":\n    ",
-            CommandLine(faults, command_.timeout || shrunk.failed_run->exit_code == kExitTimedOut),
-            "\n    ", absl::StrReplaceAll(again.text, {{"\n", "\n    "}}), "\n"),
-        .save = [this, run = *shrunk.failed_run](const std::string& directory) {
-          Save(run, directory);
-        }};
+    return {.explanation = absl::StrCat(
+                "  shrunk to ", Counted(faults.size(), "fault"), ", and ", DescribeRate(shrunk),
+                ":\n    ",
+                CommandLine(faults, seed,
+                            command_.timeout || shrunk.failed_run->exit_code == kExitTimedOut),
+                "\n    ", absl::StrReplaceAll(again.text, {{"\n", "\n    "}}), "\n"),
+            .save = [this, run = *shrunk.failed_run](const std::string& directory) {
+              Save(run, directory);
+            }};
   }
 
  private:
@@ -176,8 +177,14 @@ class CommandSubject final : public ExternalSubject {
     return absl::StrCat(*hunt_.folder, "/seed-", seed);
   }
 
-  std::string CommandLine(const std::vector<Fault>& faults, bool has_timeout) const {
+  std::string CommandLine(const std::vector<Fault>& faults, std::uint64_t schedule,
+                          bool has_timeout) const {
     std::string line = program_ + " serve";
+    if (command_.clock != ClockKind::kReal) {
+      line += command_.clock == ClockKind::kExact
+                  ? absl::StrCat(" --clock exact --schedule ", schedule)
+                  : " --clock virtual";
+    }
     for (const Fault& fault : faults) {
       line += " --fault " + ShellQuoted(Describe(fault));
     }
@@ -191,6 +198,7 @@ class CommandSubject final : public ExternalSubject {
     add(command_.endpoints != ServeCommand().endpoints, "--endpoints ", command_.endpoints);
     add(command_.uses_stand_in, "--stand-in");
     add(has_timeout, "--timeout ", runner_.timeout().ns / 1'000'000, "ms");
+    add(command_.double_check, "--double-check");
     add(command_.fails_on_hints, "--fail-on-hints");
     line += " --";
     for (const std::string& word : command_.command) {
@@ -212,7 +220,7 @@ class CommandSubject final : public ExternalSubject {
   const ProgramProfile profile_;
   const HuntOptions& hunt_;
   const std::string& program_;
-  const ProgramPlanOptions generation_ = PlanOptionsOf(command_);
+  const ProgramPlanOptions generation_ = runner_.plan_options();
   const std::vector<Fault> singles_ = SingleFaults(profile_, generation_);
   const std::vector<Fault> given_ = GivenPlan(command_).faults;
 };
@@ -236,8 +244,8 @@ ProgramProfile KeptProfile(const ProgramProfile& measured, const std::string& di
 }  // namespace
 
 int HuntCommand(const ServeCommand& command, HuntOptions options, const std::string& program) {
-  if (options.double_check || options.require_probes || options.budget == Budget::kBeyond) {
-    throw UsageError("--double-check, --require-probes and --beyond do not apply to a command");
+  if (options.require_probes || options.budget == Budget::kBeyond) {
+    throw UsageError("--require-probes and --beyond do not apply to a command");
   }
   CatchInterrupts();
   bool can_report = false;

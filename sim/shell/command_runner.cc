@@ -2,22 +2,14 @@
 
 #include <algorithm>
 #include <exception>
-#include <filesystem>
 #include <stdexcept>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "sim/hunt/starved_runs.h"
-#include "sim/hunt/stopwatch.h"
 #include "sim/hunt/worker_pool.h"
-#include "sim/plan/format/text.h"
-#include "sim/plan/format/words.h"
-#include "sim/shell/crash_trace.h"
-#include "sim/shell/journal.h"
 #include "sim/shell/private_network.h"
 #include "sim/shell/serve.h"
 #include "sim/shell/settler.h"
@@ -26,6 +18,8 @@ namespace lockstep::sim {
 namespace {
 
 constexpr Duration kFirstRunTimeout = Seconds(600);
+// Longer TTLs are seldom those of locks, and no test waits for them.
+constexpr Duration kOutlastedTtlMax = Seconds(600);
 constexpr Duration kWaitInterval = Milliseconds(200);
 
 Plan WithoutFaults(Plan plan) {
@@ -38,26 +32,9 @@ std::string DescribeUnused(const RunResult& run) {
          absl::StrJoin(FaultNotices{{}, run.notices.unused}.Warnings(), "; ");
 }
 
-// A worker's message is a line for each field, escaped as in C.
-std::string WriteResult(const LiveResult& result) {
-  const bool has_failed = result.run.failure.has_value() && result.recorded.settings.serves_program;
-  return absl::StrCat(absl::CEscape(WriteReport(result.run)), "\n", result.exit_code, "\n",
-                      has_failed ? absl::CEscape(result.output) : "", "\n",
-                      has_failed ? absl::CEscape(WritePlan(result.recorded)) : "");
-}
-
 LiveResult ReadResult(const WorkerPool::Outcome& outcome) {
-  if (outcome.fate != WorkerPool::Fate::kAnswered) {
-    return {.run = ResultOfCommand(outcome)};
-  }
-  const std::vector<std::string> fields = absl::StrSplit(outcome.answer, '\n');
-  LiveResult result{.run = ReadReport(ReadBytes(fields.at(0))),
-                    .exit_code = ReadNumber<int>(fields.at(1)),
-                    .output = ReadBytes(fields.at(2))};
-  std::string error;
-  result.recorded =
-      fields.at(3).empty() ? Plan() : ReadPlan(ReadBytes(fields.at(3)), &error).value();
-  return result;
+  return outcome.fate == WorkerPool::Fate::kAnswered ? ReadLiveResult(outcome.answer)
+                                                     : LiveResult{.run = ResultOfCommand(outcome)};
 }
 
 }  // namespace
@@ -66,11 +43,14 @@ CommandRunner::CommandRunner(const ServeCommand& command, HuntOptions* hunt)
     : command_(command),
       hunt_(*hunt),
       healthy_(WithoutFaults(GivenPlan(command))),
-      timeout_(command.timeout.value_or(kFirstRunTimeout)) {
+      timeout_(command.timeout.value_or(command.clock == ClockKind::kReal ? kFirstRunTimeout
+                                                                          : kVirtualTimeout)),
+      plan_options_(PlanOptionsOf(command)) {
   if (command.uses_stand_in) {
     stand_in_.emplace();
   }
-  if ((command.first_port != 0 || command.uses_stand_in) && (hunt->jobs > 1 || hunt->adapts_jobs)) {
+  if (command.clock != ClockKind::kExact &&  // which always has a private network
+      (command.first_port != 0 || command.uses_stand_in) && (hunt->jobs > 1 || hunt->adapts_jobs)) {
     uses_private_networks_ = CanEnterPrivateNetwork();
     if (!uses_private_networks_) {
       absl::FPrintF(stderr,
@@ -82,23 +62,16 @@ CommandRunner::CommandRunner(const ServeCommand& command, HuntOptions* hunt)
   }
 }
 
-ProgramPlanOptions CommandRunner::plan_options() const { return PlanOptionsOf(command_); }
-
-LiveResult CommandRunner::Run(const Plan& plan, const std::string& directory) const {
+LiveResult CommandRunner::Run(const Plan& plan, ClockedRun clocked) const {
   try {
     if (uses_private_networks_ && !has_private_network_) {
       EnterPrivateNetwork();
       has_private_network_ = true;
     }
-    LiveOptions live = LiveOptionsOf(command_);
-    live.timeout = timeout_;
-    live.captures = true;
-    if (!directory.empty()) {
-      std::filesystem::create_directories(directory);
-      live.on_recorded = JournalWriter(directory + "/plan.txt");
-    }
-    TraceCrashes(directory.empty() ? "" : directory + "/stack.txt");
-    LiveResult result = stand_in_ ? stand_in_->Run(plan, live) : RunLive(plan, live);
+    clocked.timeout = timeout_;
+    clocked.captures = true;
+    clocked.stand_in = stand_in_ ? &*stand_in_ : nullptr;
+    LiveResult result = RunOnClock(plan, clocked);
     if (RunResult& run = result.run; !run.failure || run.failure->property != kProgramFailed) {
       run.starvation.clear();  // it excuses no bug of Lockstep
     } else if (!run.starvation.empty()) {
@@ -110,53 +83,61 @@ LiveResult CommandRunner::Run(const Plan& plan, const std::string& directory) co
   }
 }
 
-LiveResult CommandRunner::RunInWorker(const Faults& faults, const std::string& directory) const {
+LiveResult CommandRunner::RunInWorker(const Faults& faults, std::uint64_t schedule,
+                                      const std::string& directory) const {
   Plan plan = healthy_;
   plan.faults = faults;
-  return Run(plan, directory);
+  return Run(plan, {.command = command_, .schedule = schedule, .crash_directory = directory});
+}
+
+std::string CommandRunner::RunHealthyInWorker() const {
+  Plan plan = healthy_;
+  plan.recording.fails_on_hints = false;
+  for (int repeats = 0;; ++repeats) {
+    const LiveResult result = Run(plan, {.command = command_, .profiles = true});
+    if (repeats == kStarvedRepeatsMax || result.run.starvation.empty()) {
+      return WriteLiveResult(result);
+    }
+    absl::FPrintF(stderr, "the run without faults will be repeated: %s\n", result.run.starvation);
+  }
+}
+
+std::string CommandRunner::ObjectionTo(const LiveResult& healthy) const {
+  if (const std::optional<Failure>& failure = healthy.run.failure) {
+    return failure->property == kCrash || failure->property == kHang
+               ? failure->text
+               : absl::StrCat(
+                     "even without faults, ", failure->text,
+                     command_.clock == ClockKind::kExact
+                         ? "\nto repeat that, use serve --clock exact --schedule 0; it has "
+                           "its own network and /tmp"
+                     : uses_private_networks_
+                         ? "\nparallel runs have no network but their own loopback; "
+                           "--jobs 1 keeps this machine's"
+                         : "");
+  }
+  if (healthy.calls == 0) {
+    return absl::StrCat("the command made no call: it must ",
+                        stand_in_ ? "start the etcd in its PATH or in TEST_ASSET_ETCD"
+                                  : "use the endpoints in ETCDCTL_ENDPOINTS",
+                        ", and use no cached result (go test -count=1)");
+  }
+  return healthy.run.notices.unused.empty() ? "" : DescribeUnused(healthy.run);
+}
+
+void CommandRunner::AdaptTo(const ProgramProfile& profile) {
+  // A longer outage costs nothing in virtual time.
+  if (command_.clock != ClockKind::kReal && !command_.outage_max &&
+      std::ranges::count(command_.kinds, "transparent") == 0 &&
+      profile.shortest_ttl <= kOutlastedTtlMax) {
+    plan_options_.outage_max =
+        std::max(plan_options_.outage_max, profile.shortest_ttl + kOutageMargin);
+  }
 }
 
 ProgramProfile CommandRunner::RunHealthy() {
-  // The answer is a message that begins with a letter, or the timeout in seconds and a profile.
-  WorkerPool pool(
-      1, hunt_.seed_time_max + timeout() * (1 + kStarvedRepeatsMax),
-      [this](std::string_view) -> std::string {
-        Plan plan = healthy_;
-        plan.recording.fails_on_hints = false;
-        Stopwatch watch;
-        LiveResult result = Run(plan);
-        for (int i = 0; i < kStarvedRepeatsMax && !result.run.starvation.empty(); ++i) {
-          absl::FPrintF(stderr, "the run without faults will be repeated: %s\n",
-                        result.run.starvation);
-          watch = Stopwatch();
-          result = Run(plan);
-        }
-        if (result.run.failure.has_value()) {
-          return absl::StrCat("even without faults, ", result.run.failure->text,
-                              uses_private_networks_
-                                  ? "\nparallel runs have no network but their own "
-                                    "loopback; --jobs 1 keeps this machine's"
-                                  : "");
-        }
-        if (result.calls == 0) {
-          return absl::StrCat("the command made no call: it must ",
-                              stand_in_ ? "start the etcd in its PATH or in TEST_ASSET_ETCD"
-                                        : "use the endpoints in ETCDCTL_ENDPOINTS",
-                              ", and use no cached result (go test -count=1)");
-        }
-        if (!result.run.notices.unused.empty()) {
-          return DescribeUnused(result.run);
-        }
-        const ProgramProfile profile = ProfileOf(result.requests, command_.prefix);
-        // After a fault, `settle` may wait for a lease to expire.
-        const bool settles =
-            std::ranges::count(result.recorded.recording.inputs, ProgramInput::Kind::kSettle,
-                               &ProgramInput::kind) != 0;
-        const Duration margin =
-            watch.Elapsed() * 10 + plan_options().outage_max +
-            (settles ? std::min(profile.longest_wait, kDefaultSettleLimit) : Duration());
-        return absl::StrCat(60 + margin.ns / Seconds(1).ns, "\n", WriteProfile(profile));
-      });
+  WorkerPool pool(1, hunt_.seed_time_max + timeout() * (1 + kStarvedRepeatsMax),
+                  [this](std::string_view) { return RunHealthyInWorker(); });
   pool.Order(0, "");
   std::vector<WorkerPool::Outcome> outcomes;
   while (outcomes.empty() && !Interrupted()) {
@@ -165,14 +146,21 @@ ProgramProfile CommandRunner::RunHealthy() {
   if (Interrupted()) {
     return {};
   }
-  const std::string& answer = outcomes.front().answer;
-  if (answer.empty() || !absl::ascii_isdigit(static_cast<unsigned char>(answer.front()))) {
-    throw std::runtime_error(answer.empty() ? ResultOfCommand(outcomes.front()).failure.value().text
-                                            : answer);
+  const LiveResult healthy = ReadResult(outcomes.front());
+  if (const std::string objection = ObjectionTo(healthy); !objection.empty()) {
+    throw std::runtime_error(objection);
   }
-  timeout_ = command_.timeout.value_or(Seconds(std::stoll(answer)));
+  const ProgramProfile& profile = healthy.profile;
+  AdaptTo(profile);
+  // After a fault, `settle` may wait for a lease to expire.
+  const bool settles = std::ranges::count(healthy.recorded.recording.inputs,
+                                          ProgramInput::Kind::kSettle, &ProgramInput::kind) != 0;
+  const Duration margin =
+      healthy.took * 10 + plan_options_.outage_max +
+      (settles ? std::min(profile.longest_wait, kDefaultSettleLimit) : Duration());
+  timeout_ = command_.timeout.value_or(Seconds(60 + margin.ns / Seconds(1).ns));
   CheckGivenFaults();
-  return ReadProfile(answer.substr(answer.find('\n') + 1));
+  return profile;
 }
 
 // In a seed, a generated fault may divert the program from the request of a given one. So may a failure.
@@ -185,15 +173,19 @@ void CommandRunner::CheckGivenFaults() const {
     return true;
   };
   if (!given.empty()) {
-    RunAll({given}, done, [] { return !Interrupted(); });
+    RunAll({given}, /*schedule=*/0, done, [] { return !Interrupted(); });
   }
 }
 
-void CommandRunner::RunAll(const std::vector<Faults>& sets,
+void CommandRunner::RunAll(const std::vector<Faults>& sets, std::uint64_t schedule,
                            const std::function<bool(std::size_t, LiveResult)>& done,
                            const std::function<bool()>& may_continue) const {
   const auto work = [&](std::string_view index) {
-    return WriteResult(RunInWorker(sets.at(std::stoull(std::string(index)))));
+    LiveResult result = RunInWorker(sets.at(std::stoull(std::string(index))), schedule);
+    if (!result.run.failure.has_value()) {
+      result.recorded = {};
+    }
+    return WriteLiveResult(result);
   };
   WorkerPool pool(hunt_.jobs, hunt_.seed_time_max + timeout(), work, hunt_.adapts_jobs);
   StarvedRuns starved;

@@ -112,9 +112,10 @@ std::vector<Faults> VariantsOf(const Faults& faults, const Failure& failure,
 
 class FaultShrinker {
  public:
-  FaultShrinker(const CommandRunner& runner, const Faults& faults, const Failure& failure,
-                Duration time)
+  FaultShrinker(const CommandRunner& runner, const Faults& faults, std::uint64_t schedule,
+                const Failure& failure, Duration time)
       : runner_(runner),
+        schedule_(schedule),
         failure_(failure),
         time_(time),
         result_{.faults = BegunFaults(faults, failure)} {}
@@ -179,7 +180,7 @@ class FaultShrinker {
       }
       return !has_found;
     };
-    runner_.RunAll(attempts, done, [this] { return HasTime(); });
+    runner_.RunAll(attempts, schedule_, done, [this] { return HasTime(); });
     return has_found;
   }
 
@@ -194,7 +195,7 @@ class FaultShrinker {
     const auto done = [&](std::size_t index, const LiveResult& result) {
       return !FailsAlike(result) || ++failures[index / kRunsPerVariant] < kRunsPerVariant;
     };
-    runner_.RunAll(attempts, done, [this] { return HasTime(); });
+    runner_.RunAll(attempts, schedule_, done, [this] { return HasTime(); });
     const auto reliable = std::ranges::find(failures, kRunsPerVariant);
     if (reliable == failures.end()) {
       return;
@@ -220,10 +221,12 @@ class FaultShrinker {
       }
       return true;
     };
-    runner_.RunAll(std::vector(kRatingRuns, result_.faults), done, [this] { return HasTime(); });
+    runner_.RunAll(std::vector(kRatingRuns, result_.faults), schedule_, done,
+                   [this] { return HasTime(); });
   }
 
   const CommandRunner& runner_;
+  const std::uint64_t schedule_;
   const Failure& failure_;
   const Duration time_;
   const Stopwatch watch_;
@@ -235,8 +238,8 @@ class FaultShrinker {
 }  // namespace
 
 ShrunkFaults ShrinkFaults(const CommandRunner& runner, const std::vector<Fault>& faults,
-                          const Failure& failure, Duration time) {
-  return FaultShrinker(runner, faults, failure, time).Shrink();
+                          std::uint64_t schedule, const Failure& failure, Duration time) {
+  return FaultShrinker(runner, faults, schedule, failure, time).Shrink();
 }
 
 }  // namespace lockstep::sim

@@ -21,9 +21,9 @@ struct ShrunkFaults {
   bool is_complete = true;  // false if the time was up
 };
 
-// `failure` is that of a run with `faults`. If it has a hint, so has the result.
+// `failure` is that of a run with `faults` and `schedule`. If it has a hint, so has the result.
 ShrunkFaults ShrinkFaults(const CommandRunner& runner, const std::vector<Fault>& faults,
-                          const Failure& failure, Duration time);
+                          std::uint64_t schedule, const Failure& failure, Duration time);
 
 }  // namespace lockstep::sim
 

@@ -1,6 +1,7 @@
 #include "sim/shell/front.h"
 
 #include <algorithm>
+#include <chrono>
 #include <set>
 #include <utility>
 
@@ -18,6 +19,8 @@ constexpr std::size_t kFrontMessageBytesMax = 64 << 20;
 constexpr std::size_t kJsonBodyBytesMax = 8 << 20;
 constexpr std::size_t kHttpConnectionsMax = 10'000;
 constexpr std::uint64_t kReservedDescriptors = 128;  // for the ports of members that restart
+constexpr std::size_t kCallsSearchedEachTurn = 100;
+constexpr Duration kSearchInterval = Milliseconds(10);  // with more calls
 
 server::rpc::Status ServerStatusOf(const net::CallStatus& status) {
   return {.code = status.code,
@@ -99,8 +102,11 @@ Front::Front(std::vector<std::unique_ptr<server::Listener>> listeners,
   };
   port.message_bytes_max = kFrontMessageBytesMax;
   port.keepalive_interval = {};  // the program may stand still in a debugger
-  port.after_turn = [this] { gateway_->ExpireStreams(); };
-  port.next_deadline = [this] { return gateway_->next_expiry(); };
+  port.after_turn = [this] {
+    gateway_->ExpireStreams();
+    FindCancellations();
+  };
+  port.next_deadline = [this] { return std::min(gateway_->next_expiry(), next_search_); };
   port.serve_http = [this](int connection, const std::string& peer, bool, bool) {
     http_->Serve(connection, peer);
   };
@@ -225,15 +231,20 @@ void Front::Respond(const ProgramOutput& output) {
   }
 }
 
-void Front::PollCancellations() {
-  port_->Run([this] {
-    for (const auto& [number, call] : calls_) {
-      if (call->cancellation.is_canceled()) {
-        call->cancellation = {};
-        options_.submit({.kind = ProgramInput::Kind::kCancel, .call = number});
-      }
+void Front::FindCancellations() {
+  const Instant now = {
+      std::chrono::nanoseconds(std::chrono::steady_clock::now().time_since_epoch()).count()};
+  const bool has_many = calls_.size() > kCallsSearchedEachTurn;
+  if (has_many && next_search_ != Instant::Never() && now < next_search_) {
+    return;
+  }
+  next_search_ = has_many ? now + kSearchInterval : Instant::Never();
+  for (const auto& [number, call] : calls_) {
+    if (call->cancellation.is_canceled()) {
+      call->cancellation = {};
+      options_.submit({.kind = ProgramInput::Kind::kCancel, .call = number});
     }
-  });
+  }
 }
 
 }  // namespace lockstep::sim

@@ -58,8 +58,6 @@ class Front {
   // Shared with the member, which still counts calls after the end of a run has closed its port.
   std::shared_ptr<server::Metrics> metrics() const { return metrics_; }
   void Send(std::vector<ProgramOutput> outputs);
-  // Cancels the unary calls whose clients have left. Call it regularly.
-  void PollCancellations();
 
  private:
   class Stream;
@@ -69,11 +67,14 @@ class Front {
   ProgramInput NewCall(const std::string& path, const std::string& peer,
                        const server::rpc::CallMetadata& metadata);
   void Respond(const ProgramOutput& output);
+  // Cancels the unary calls whose clients have left.
+  void FindCancellations();
 
   const Options options_;
   const std::shared_ptr<server::Metrics> metrics_ = std::make_shared<server::Metrics>();
   Wire wire_;
-  // Both belong to the port's thread, and are keyed by ProgramInput::call.
+  // These three belong to the port's thread. The maps are keyed by ProgramInput::call.
+  Instant next_search_ = Instant::Never();  // for cancellations
   std::map<std::uint64_t, std::unique_ptr<server::rpc::Call>> calls_;
   std::map<std::uint64_t, server::rpc::Client*> streams_;
   std::unique_ptr<server::rpc::Port> port_;

@@ -21,9 +21,12 @@
 #include "absl/strings/str_join.h"
 #include "core/base/parsing.h"
 #include "server/shell/os/mailbox.h"
+#include "sim/faults/faults.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/plan/format/text.h"
+#include "sim/shell/clock/virtual_time.h"
+#include "sim/shell/command_faults.h"
 #include "sim/shell/control.h"
 #include "sim/shell/member_ports.h"
 #include "sim/shell/settler.h"
@@ -38,7 +41,9 @@ namespace {
 
 // Events are handled this early, because to sleep takes longer than a simulated round trip.
 constexpr Duration kLookAhead = Microseconds(500);
-constexpr Duration kPollInterval = Milliseconds(10);
+constexpr Duration kSleepMax = Milliseconds(100);  // a signal does not end a sleep
+constexpr Duration kRunAheadMax = Seconds(1);
+constexpr Duration kRunAheadWhileSettling = Milliseconds(20);
 constexpr Duration kIdleInputInterval = Seconds(1);
 constexpr Duration kAdvanceMax = Seconds(24 * 3600);
 // Ctrl-C at a terminal also reaches the command, which gets this long to clean up.
@@ -117,7 +122,8 @@ class LiveRun {
           VariablesOf(ports_.addresses(), control_listener_->address(), options.endpoints);
     }
     if (!options.command.empty()) {
-      child_.emplace(options.command, options.environment.value_or(environment_), options.captures);
+      child_.emplace(options.command, options.environment.value_or(environment_), options.output);
+      command_faults_.emplace(*child_);
     }
   }
 
@@ -135,6 +141,7 @@ class LiveRun {
     if (starvation_ && result_.exit_code != 0) {
       result_.run.starvation = starvation_->Warning();
     }
+    result_.took = lifetime_ ? lifetime_->Elapsed() : Duration();
     result_.output = child_ ? child_->output() : "";
     return std::move(result_);
   }
@@ -149,37 +156,65 @@ class LiveRun {
       CopyLog();
       result_.requests = {world_->cluster().program().requests()};
       ports_.Detach();
+      if (command_faults_) {
+        command_faults_->EndAll();
+      }
     };
     Replay();
     ports_.Attach(world);
-    world.cluster().program().on_shell_fault = [this](const ShellFault& fault) { Apply(fault); };
+    is_ahead_ = false;
     origin_ = world.now();
     pace_ = Stopwatch();
     CatchUp(kFaultEffectTime);
     if (!lifetime_.has_value()) {
       Start();
     }
-    for (Duration next_poll; !has_exited_ && !restore_; CatchUp()) {
-      const Duration sleep = std::min(kPollInterval, world.next_event_time() - PacedTime());
-      std::vector<std::function<void()>> tasks;
-      const Stopwatch asleep;
-      tasks_.TakeAll(std::chrono::steady_clock::now() + std::chrono::nanoseconds(sleep.ns), &tasks);
-      batch_time_ = PacedTime();
-      if (starvation_) {
-        starvation_->RecordWakeUp(asleep.Elapsed() - std::max(sleep, Duration()));
-      }
+    for (SimTime wake_time = PacedTime(); !has_exited_ && !restore_;) {
+      const std::vector<std::function<void()>> tasks = AwaitTasks(wake_time);
       for (const std::function<void()>& task : tasks) {
         task();
       }
-      if (pace_.Elapsed() >= next_poll && !restore_) {
-        next_poll = pace_.Elapsed() + kPollInterval;
+      if (!restore_) {
         Poll();
       }
+      const bool has_woken_nobody = !CatchUp() && tasks.empty() && !stop_at_ && !has_exited_;
+      wake_time = has_woken_nobody ? RunAhead() : NextWakeTime();
     }
     if (restore_.has_value()) {
       DropInputsFor(*std::exchange(restore_, std::nullopt));
     }
   }
+
+  std::vector<std::function<void()>> AwaitTasks(SimTime until) {
+    const Duration sleep = until - PacedTime();
+    std::vector<std::function<void()>> tasks;
+    const Stopwatch asleep;
+    tasks_.TakeAll(std::chrono::steady_clock::now() + std::chrono::nanoseconds(sleep.ns), &tasks);
+    batch_time_ = PacedTime();
+    if (starvation_) {
+      starvation_->RecordWakeUp(asleep.Elapsed() - std::max(sleep, Duration()));
+    }
+    return tasks;
+  }
+
+  SimTime NextWakeTime() const {
+    return std::min(world_->next_event_time(), std::max(world_->now(), PacedTime()) + kSleepMax);
+  }
+
+  // In virtual time, no input can arrive while all other threads sleep. This handles the events until then without a
+  // sleep for each, up to the first that the program can notice. Returns when to continue.
+  SimTime RunAhead() {
+    const Duration limit = settler_.waiting() == 0 ? kRunAheadMax : kRunAheadWhileSettling;
+    const SimTime until = PacedTime() + std::min(TimeUntilOthersWake().value_or(Duration()), limit);
+    is_ahead_ = true;
+    while (!HasChanges() && world_->next_event_time() <= until) {
+      Step();
+    }
+    is_ahead_ = false;
+    return HasChanges() ? world_->now() : NextWakeTime();
+  }
+
+  bool HasChanges() const { return !deferred_faults_.empty() || ports_.HasChanges(); }
 
   void Replay() {
     batch_time_ = {};
@@ -188,6 +223,8 @@ class LiveRun {
       Feed(input);
     }
     copied_lines_ = inputs().empty() ? 0 : world_->cluster().program().log().size();
+    world_->cluster().program().on_shell_fault = [this](const ShellFault& fault) { Apply(fault); };
+    is_ahead_ = true;  // the faults without a trigger begin before the ports are open
     world_->RunUntil(std::max(world_->now(), kProgramStart));
     const bool restarts = !inputs().empty() && inputs().back().kind == ProgramInput::Kind::kRestart;
     while (restarts && world_->cluster().Leader() == NodeId() &&
@@ -210,7 +247,7 @@ class LiveRun {
       });
     }
     if (child_) {
-      child_->Start();
+      child_->Start([this](CommandExit exit) { tasks_.Put([this, exit] { exit_ = exit; }); });
     } else if (options_.on_ready != nullptr) {
       options_.on_ready();
     } else {
@@ -255,15 +292,31 @@ class LiveRun {
   }
 
   void Apply(const ShellFault& fault) {
-    if (fault.fault.kind != FaultKind::kRestoreBackup) {
-      if (!ports_.Apply(fault)) {
-        Log("pause-client has no effect: no process of the command has the request's connection");
-      }
+    ++applied_faults_;
+    if (is_ahead_) {
+      deferred_faults_.push_back(fault);
+    } else if (ActsOnProcess(fault.fault.kind)) {
+      ApplyToProcess(fault);
+    } else if (fault.fault.kind != FaultKind::kRestoreBackup) {
+      ports_.Apply(fault);
     } else if (!inputs().empty()) {
       restore_ = fault.fault;
       const std::uint64_t now = CommittedRevision().value;
       backup_ = {now - std::min(now - 1, static_cast<std::uint64_t>(fault.fault.amount))};
     }
+  }
+
+  void ApplyToProcess(const ShellFault& fault) {
+    if (!fault.begins) {
+      return command_faults_ ? command_faults_->End(fault.number) : void();
+    }
+    std::vector<server::ProcessEntry> processes = ports_.ProcessesAt(fault.node, fault.connection);
+    if (!command_faults_ || processes.empty()) {
+      return Log(
+          absl::StrCat(RowOf(fault.fault.kind).name,
+                       " has no effect: no process of the command has the request's connection"));
+    }
+    command_faults_->Begin(fault.fault.kind, fault.number, std::move(processes));
   }
 
   // Ends the recording at the moment of the backup.
@@ -287,16 +340,24 @@ class LiveRun {
     inputs().push_back({.at = at, .kind = ProgramInput::Kind::kRestore, .fault = restore});
   }
 
-  // Advances the clock, handles the events that are due, and passes their results to the ports.
-  void CatchUp(Duration advance = {}) {
+  // Advances the clock, handles the events that are due, and passes their results to the ports. Returns whether that may
+  // have woken another thread.
+  bool CatchUp(Duration advance = {}) {
     origin_ = origin_ + advance;
+    const std::size_t faults = applied_faults_;
+    for (const ShellFault& fault : std::exchange(deferred_faults_, {})) {
+      Apply(fault);
+    }
     for (const SimTime until = PacedTime() + kLookAhead;
          !has_exited_ && world_->next_event_time() <= until;) {
       Step();
     }
+    const bool has_changes = applied_faults_ != faults || ports_.HasChanges();
     ports_.Update();
+    const std::size_t waiting = settler_.waiting();
     settler_.Update(world_->cluster());
     CopyLog();
+    return has_changes || settler_.waiting() != waiting;
   }
 
   void Control(const std::string& verb, const std::string& argument,
@@ -341,12 +402,11 @@ class LiveRun {
   }
 
   void Poll() {
-    ports_.PollCancellations();
     if (!options_.addresses.empty() &&
         (inputs().empty() || MustStop() || batch_time_ > inputs().back().at + kIdleInputInterval)) {
       Handle({.kind = ProgramInput::Kind::kIdle});
     }
-    const std::optional<Child::Exit> exit = child_ ? child_->Poll() : std::nullopt;
+    const std::optional<CommandExit>& exit = exit_;
     if (exit.has_value() || (!child_ && MustStop())) {
       has_exited_ = true;
       Handle({.kind = ProgramInput::Kind::kExit,
@@ -364,7 +424,7 @@ class LiveRun {
   }
 
   // Sets the exit code. Returns how the command has failed, or "".
-  std::string Conclude(const Child::Exit& exit) {
+  std::string Conclude(const CommandExit& exit) {
     if (exit.leftovers > 0) {
       Log(absl::StrCat("ended ", exit.leftovers, exit.leftovers == 1 ? " process" : " processes",
                        " that the command left running"));
@@ -379,7 +439,7 @@ class LiveRun {
     }
     if (exit.was_stopped && !Interrupted()) {
       result_.exit_code = kExitTimedOut;
-      return absl::StrFormat("the command timed out after %g s", InSeconds(*options_.timeout));
+      return absl::StrFormat("%s after %g s", kTimedOut, InSeconds(*options_.timeout));
     }
     if (WIFSIGNALED(exit.status)) {
       result_.exit_code = 128 + WTERMSIG(exit.status);
@@ -399,7 +459,7 @@ class LiveRun {
   }
   void Log(const std::string& line) {
     result_.log.push_back(line);
-    if (!options_.captures) {
+    if (options_.output != CommandOutput::kCaptured) {
       absl::FPrintF(stderr, "lockstep-sim: %s\n", line);
     }
   }
@@ -415,7 +475,11 @@ class LiveRun {
   std::optional<Fault> restore_;     // it has begun, and returns the cluster to `backup_`
   Revision backup_;
   std::size_t copied_lines_ = 0;
+  bool is_ahead_ = false;  // of the clock, so that faults of the shell are deferred
+  std::vector<ShellFault> deferred_faults_;
+  std::size_t applied_faults_ = 0;
   std::optional<Duration> stop_at_;
+  std::optional<CommandExit> exit_;
   bool has_exited_ = false;
   Environment environment_;
   std::optional<StarvationMeter> starvation_;
@@ -425,6 +489,7 @@ class LiveRun {
   MemberPorts ports_;
   std::unique_ptr<server::Listener> control_listener_;
   std::optional<Child> child_;
+  std::optional<CommandFaults> command_faults_;
   std::optional<ControlPort> control_;
 };
 

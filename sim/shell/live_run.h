@@ -1,4 +1,4 @@
-// Runs a plan for an external program on real loopback ports, with virtual time paced by the real clock.
+// Runs a plan for an external program on real loopback ports, with simulated time paced by this process's clock.
 
 #ifndef LOCKSTEP_SIM_SHELL_LIVE_RUN_H_
 #define LOCKSTEP_SIM_SHELL_LIVE_RUN_H_
@@ -21,6 +21,9 @@ namespace lockstep::sim {
 
 inline constexpr int kExitTimedOut = 124;  // as in timeout(1)
 
+// The beginning of the failure of such a run.
+inline constexpr char kTimedOut[] = "the command timed out";
+
 // What ETCDCTL_ENDPOINTS holds.
 enum class EndpointForm : std::uint8_t { kHosts, kUrls, kNone };
 
@@ -29,8 +32,8 @@ struct LiveOptions {
   std::uint16_t first_port = 0;      // 0: any free ones
   EndpointForm endpoints = EndpointForm::kHosts;
   std::optional<Duration> timeout = {};
-  // Keeps the command's output, instead of passing it on and reporting faults and hints on standard error.
-  bool captures = false;
+  // Faults and hints are reported on standard error, unless this is kCaptured.
+  CommandOutput output = CommandOutput::kInherited;
   // Sets RunResult::starvation. It makes sense only with the real clock.
   bool measures_starvation = true;
   // Called for each new input, with the number of inputs that are unchanged; with `addresses`, at least once a second.
@@ -51,9 +54,11 @@ struct LiveResult {
   Plan recorded;                                   // replays the run
   std::vector<std::string> log;                    // see Program::log()
   std::vector<std::vector<SeenRequest>> requests;  // to each cluster of the run
+  ProgramProfile profile = {};                     // of those, if asked for (clocked_run.h)
   std::uint64_t calls = 0;
   int exit_code = 0;  // the command's, as a shell reports it, or kExitTimedOut
   std::string output;
+  Duration took = {};  // on the command's clock
 };
 
 // Throws std::runtime_error if a port or a process is unavailable.

@@ -3,6 +3,7 @@
 #include "sim/cli/commands.h"
 
 #ifndef LOCKSTEP_CORE_ONLY
+#include "sim/shell/clocked_run.h"
 #include "sim/shell/control.h"
 #include "sim/shell/serve.h"
 #include "sim/shell/stand_in.h"
@@ -13,8 +14,8 @@ int main(int argc, char** argv) {
 #ifdef LOCKSTEP_CORE_ONLY
   return sim::RunProgram(argc, argv, nullptr);
 #else
-  const sim::ShellCommands shell{sim::GivenPlan, sim::Serve, sim::HuntCommand, sim::CallControlPort,
-                                 sim::RunAsEtcd};
+  const sim::ShellCommands shell{sim::GivenPlan,       sim::Serve,     sim::HuntCommand,
+                                 sim::CallControlPort, sim::RunAsEtcd, sim::RunTraced};
   return sim::RunProgram(argc, argv, nullptr, &shell);
 #endif
 }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <csignal>
 #include <future>
 #include <utility>
 
@@ -58,9 +57,6 @@ void MemberPorts::Detach() {
     member.front.reset();
     member.outputs.clear();
   }
-  for (const auto& [fault, processes] : std::exchange(paused_, {})) {
-    server::SignalProcesses(processes, SIGCONT);
-  }
   cut_offs_.clear();
   world_ = nullptr;
 }
@@ -100,7 +96,8 @@ void MemberPorts::Update(NodeId id, Member& member) {
     Open(id, member, *port);
   }
   if (member.front != nullptr) {
-    member.front->wire().SetSilent(node.paused() || !cut_offs_.empty());
+    member.is_paused = node.paused();
+    member.front->wire().SetSilent(member.is_paused || !cut_offs_.empty());
     if (member.is_stopping) {
       member.front->Drain({});
     }
@@ -130,12 +127,18 @@ void MemberPorts::Close(Member& member) {
   member.front.reset();
 }
 
-void MemberPorts::PollCancellations() {
-  for (const Member& member : members_) {
-    if (member.front != nullptr) {
-      member.front->PollCancellations();
+bool MemberPorts::HasChanges() const {
+  for (NodeId id{1}; id.value <= members_.size(); id = id.Next()) {
+    const Member& member = members_[id.value - 1];
+    const SimNode& node = world_->cluster().node(id);
+    if (member.front == nullptr
+            ? world_->cluster().calls().PortAt(ClientAddressOf(id)) != nullptr
+            : !member.outputs.empty() || node.restart_count() != member.restart_count ||
+                  node.is_stopping() || node.paused() != member.is_paused) {
+      return true;
     }
   }
+  return false;
 }
 
 bool MemberPorts::IsConnected(std::uint64_t connection) const {
@@ -144,11 +147,8 @@ bool MemberPorts::IsConnected(std::uint64_t connection) const {
   });
 }
 
-bool MemberPorts::Apply(const ShellFault& fault) {
+void MemberPorts::Apply(const ShellFault& fault) {
   const FaultKind kind = fault.fault.kind;
-  if (kind == FaultKind::kPauseClient) {
-    return PauseClient(fault);
-  }
   if (kind == FaultKind::kCutOff && fault.begins) {
     cut_offs_.insert(fault.number);
   } else {
@@ -168,22 +168,14 @@ bool MemberPorts::Apply(const ShellFault& fault) {
       wire.ResetAll();
     }
   }
-  return true;
 }
 
-bool MemberPorts::PauseClient(const ShellFault& fault) {
-  if (!fault.begins) {
-    server::SignalProcesses(paused_[fault.number], SIGCONT);
-    paused_.erase(fault.number);
-    return true;
-  }
-  Front* const front = members_[fault.node.value - 1].front.get();
-  if (const auto ports =
-          front != nullptr ? front->wire().PortsOf(fault.connection) : std::nullopt) {
-    paused_[fault.number] = ProcessesWithConnection(ports->first, ports->second);
-  }
-  server::SignalProcesses(paused_[fault.number], SIGSTOP);
-  return !paused_[fault.number].empty();
+std::vector<server::ProcessEntry> MemberPorts::ProcessesAt(NodeId id,
+                                                           std::uint64_t connection) const {
+  Front* const front = members_[id.value - 1].front.get();
+  const auto ports = front != nullptr ? front->wire().PortsOf(connection) : std::nullopt;
+  return ports ? ProcessesWithConnection(ports->first, ports->second)
+               : std::vector<server::ProcessEntry>();
 }
 
 // Runs on a port's thread. It only reads the world, so it is no input.

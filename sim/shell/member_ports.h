@@ -1,5 +1,4 @@
-// The real ports of a simulated cluster. They open and close with its members, and carry out the faults of connections
-// and of client processes.
+// The real ports of a simulated cluster. They open and close with its members, and carry out the faults of connections.
 
 #ifndef LOCKSTEP_SIM_SHELL_MEMBER_PORTS_H_
 #define LOCKSTEP_SIM_SHELL_MEMBER_PORTS_H_
@@ -8,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <set>
 #include <vector>
@@ -48,11 +46,12 @@ class MemberPorts {
   void Update();
   // Call it before each event, since a graceful stop may be over before the next Update().
   void NoticeStops();
-  // Cancels the unary calls whose clients have left. Call it regularly.
-  void PollCancellations();
+  // Whether Update() would do something that the program can notice.
+  bool HasChanges() const;
   bool IsConnected(std::uint64_t connection) const;
-  // Returns false if the fault has found no process to pause.
-  bool Apply(const ShellFault& fault);
+  // Returns the processes of the command that have this connection to a member.
+  std::vector<server::ProcessEntry> ProcessesAt(NodeId id, std::uint64_t connection) const;
+  void Apply(const ShellFault& fault);
 
  private:
   struct Member {
@@ -62,6 +61,7 @@ class MemberPorts {
     std::unique_ptr<Front> front;
     std::uint32_t restart_count = 0;  // identifies the process behind `front`
     bool is_stopping = false;
+    bool is_paused = false;
     std::vector<ProgramOutput> outputs;
   };
 
@@ -69,15 +69,13 @@ class MemberPorts {
   void Update(NodeId id, Member& member);
   void Open(NodeId id, Member& member, const RpcPort& port);
   static void Close(Member& member);
-  bool PauseClient(const ShellFault& fault);
   server::NodeSample Sample(NodeId id);
 
   const Callbacks callbacks_;
   World* world_ = nullptr;
   std::atomic<std::uint64_t> last_call_;
   std::atomic<std::uint64_t> last_connection_;
-  std::set<std::size_t> cut_offs_;                                   // faults
-  std::map<std::size_t, std::vector<server::ProcessEntry>> paused_;  // by fault
+  std::set<std::size_t> cut_offs_;  // faults
   std::vector<Member> members_;
 };
 

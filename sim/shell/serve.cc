@@ -13,7 +13,8 @@
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/program/program.h"
-#include "sim/shell/crash_trace.h"
+#include "sim/shell/clocked_run.h"
+#include "sim/shell/command_faults.h"
 #include "sim/shell/stand_in.h"
 #include "sim/shell/unused_faults.h"
 #include "sim/trace/describe.h"
@@ -39,9 +40,20 @@ std::vector<FaultKind> KindsNamed(const std::string& name) {
   return {*found};
 }
 
-void CheckCanPause(const ServeCommand& command) {
-  if (command.command.empty() || command.uses_stand_in) {
-    throw UsageError("pause-client needs a command after --, and does not work with --stand-in");
+void CheckHasProcess(const ServeCommand& command, FaultKind kind) {
+  if (ActsOnProcess(kind) && (command.command.empty() || command.uses_stand_in)) {
+    throw UsageError(std::string(RowOf(kind).name) +
+                     " needs a command after --, and does not work with --stand-in");
+  }
+}
+
+void CheckClock(const ServeCommand& command) {
+  if (command.clock != ClockKind::kReal && command.command.empty()) {
+    throw UsageError("--clock virtual and --clock exact need a command after --");
+  }
+  if (command.clock != ClockKind::kExact && (command.schedule || command.double_check)) {
+    throw UsageError(std::string(command.schedule ? "--schedule" : "--double-check") +
+                     " needs --clock exact");
   }
 }
 
@@ -86,13 +98,18 @@ int ServeOrThrow(const ServeCommand& command, const std::string& program) {
     }
   }
   CatchInterrupts();
-  TraceCrashes();
-  const LiveResult result = command.uses_stand_in ? StandIn().Run(plan, LiveOptionsOf(command))
-                                                  : RunLive(plan, LiveOptionsOf(command));
+  std::optional<StandIn> stand_in;
+  const LiveResult result =
+      RunOnClock(plan, {.command = command,
+                        .timeout = command.timeout,
+                        .schedule = command.schedule.value_or(command.seed.value_or(1)),
+                        .stand_in = command.uses_stand_in ? &stand_in.emplace() : nullptr});
   const bool has_used_faults = PrintWarnings(result.run, generated);
   const std::optional<Failure>& failure = result.run.failure;
   if (failure && failure->property == kProgramFailed) {
     absl::FPrintF(stderr, "lockstep-sim: %s\n", failure->text.substr(0, failure->text.find('\n')));
+  } else if (failure && failure->property == kEscape) {
+    absl::FPrintF(stderr, "lockstep-sim: %s\n", failure->text);
   } else if (failure && failure->property != kProgramHint) {
     absl::FPrintF(stderr, "lockstep-sim: Lockstep itself broke the property %s: %s\n",
                   failure->property, failure->text);
@@ -124,8 +141,8 @@ ProgramPlanOptions PlanOptionsOf(const ServeCommand& command) {
     const std::vector<FaultKind> kinds = KindsNamed(name);
     options.kinds.insert(options.kinds.end(), kinds.begin(), kinds.end());
   }
-  if (std::ranges::count(options.kinds, FaultKind::kPauseClient) != 0) {
-    CheckCanPause(command);
+  for (const FaultKind kind : options.kinds) {
+    CheckHasProcess(command, kind);
   }
   // No library can hide an outage that outlasts its caller's timeout.
   const bool is_transparent = std::ranges::count(command.kinds, "transparent") != 0;
@@ -134,16 +151,8 @@ ProgramPlanOptions PlanOptionsOf(const ServeCommand& command) {
   return options;
 }
 
-LiveOptions LiveOptionsOf(const ServeCommand& command) {
-  return {.command = command.command,
-          .first_port = command.first_port,
-          .endpoints = command.endpoints == "urls"   ? EndpointForm::kUrls
-                       : command.endpoints == "none" ? EndpointForm::kNone
-                                                     : EndpointForm::kHosts,
-          .timeout = command.timeout};
-}
-
 Plan GivenPlan(const ServeCommand& command) {
+  CheckClock(command);
   if (command.uses_stand_in && command.command.empty()) {
     throw UsageError("--stand-in needs a command after --");
   }
@@ -160,8 +169,8 @@ Plan GivenPlan(const ServeCommand& command) {
     }
     plan->faults.emplace_back(*fault).at = kProgramStart;
   }
-  if (std::ranges::count(plan->faults, FaultKind::kPauseClient, &Fault::kind) != 0) {
-    CheckCanPause(command);
+  for (const Fault& fault : plan->faults) {
+    CheckHasProcess(command, fault.kind);
   }
   if (command.uses_stand_in && plan->settings.nodes != 1) {
     throw UsageError("--stand-in needs a plan with one node");

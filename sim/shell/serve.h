@@ -15,10 +15,9 @@ namespace lockstep::sim {
 int Serve(const ServeCommand& command, const std::string& program);
 int HuntCommand(const ServeCommand& command, HuntOptions options, const std::string& program);
 
-// These three translate the flags. GivenPlan() has no generated faults.
+// These two translate the flags. GivenPlan() has no generated faults.
 Plan GivenPlan(const ServeCommand& command);
 ProgramPlanOptions PlanOptionsOf(const ServeCommand& command);
-LiveOptions LiveOptionsOf(const ServeCommand& command);
 
 // Returns the recording as a plan, with its version and trace hash in a comment.
 std::string RecordedPlan(const LiveResult& result);

@@ -27,6 +27,7 @@ class Settler {
   void Add(SimTime now, Duration limit, ControlPort::Respond respond);
   // Call it whenever the cluster has handled events. Does not block.
   void Update(Cluster& cluster);
+  std::size_t waiting() const { return waiters_.size(); }
   // Why a request is still waiting, or "" if none is.
   std::string obstacle() const { return waiters_.empty() ? "" : waiters_.front().obstacle; }
 

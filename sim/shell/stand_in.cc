@@ -109,7 +109,7 @@ LiveResult Merge(const Plan& plan, LiveResult command, const std::set<fs::path>&
 
 }  // namespace
 
-StandIn::StandIn() : directory_(MakeDirectoryIn(fs::temp_directory_path(), "lockstep-sim")) {
+StandIn::StandIn(const fs::path& parent) : directory_(MakeDirectoryIn(parent, "lockstep-sim")) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0 || (cleaner_ = fork()) < 0) {
     const int error = errno;
@@ -167,8 +167,9 @@ LiveResult StandIn::Run(const Plan& plan, LiveOptions options) const {
     }
   }
   LiveResult result = Merge(plan, std::move(command), journals);
-  for (const std::string& line :
-       options.captures || journals.empty() ? std::vector<std::string>() : result.log) {
+  for (const std::string& line : options.output == CommandOutput::kCaptured || journals.empty()
+                                     ? std::vector<std::string>()
+                                     : result.log) {
     absl::FPrintF(stderr, "lockstep-sim: %s\n", line);
   }
   return result;

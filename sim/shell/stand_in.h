@@ -20,11 +20,12 @@ inline constexpr char kJournalSuffix[] = ".journal";
 // Owns a temporary directory. Both functions throw std::runtime_error, and require that this process has one thread.
 class StandIn {
  public:
-  StandIn();
+  explicit StandIn(const std::filesystem::path& parent = std::filesystem::temp_directory_path());
   ~StandIn();
   StandIn(const StandIn&) = delete;
   StandIn& operator=(const StandIn&) = delete;
 
+  const std::filesystem::path& directory() const { return directory_; }
   // Like RunLive(), but the command finds `etcd` in its PATH. The result is that of the cluster which is most likely to
   // explain a failure. May be called in a forked process.
   LiveResult Run(const Plan& plan, LiveOptions options) const;

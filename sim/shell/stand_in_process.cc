@@ -97,8 +97,9 @@ fs::path JournalFor(const fs::path& data_dir, const fs::path& run) {
 }
 
 void ServeAsEtcd(const fs::path& run, const server::Settings& settings) {
-  LiveOptions options{
-      .captures = true, .measures_starvation = false, .addresses = ClientAddresses(settings)};
+  LiveOptions options{.output = CommandOutput::kCaptured,
+                      .measures_starvation = false,
+                      .addresses = ClientAddresses(settings)};
   ReportIgnoredFlags(*settings.etcd);
   const fs::path path = JournalFor(settings.data_dir, run);
   options.on_recorded = JournalWriter(path);

@@ -19,7 +19,7 @@ python_tests = {
     'floods', 'jwt', 'origins', 'peer secret', 'private files', 'tls', 'tls layouts', 'user limits', 'waiting calls'],
   'serve' : ['serve command', 'serve connections', 'serve faults', 'serve hints', 'serve hunt', 'serve like etcd',
     'serve pytest', 'serve report', 'serve search', 'serve settle', 'serve stand in', 'serve teardown',
-    'serve verdicts'],
+    'serve verdicts', 'serve clocks', 'serve exact', 'serve kill client'],
 }
 under_asan = ['access', 'auth routes', 'copy protection',
     'client threads', 'diagnostics', 'etcd snapshots', 'formats', 'http clients',
@@ -33,11 +33,14 @@ python_test_options = {
   'library pages' : {'depends' : installed_libs, 'timeout' : 4800, 'priority' : 2},
   'members' : {'file' : 'membership_test.py'},  # module names must be unique, and tests/conformance has members_test.py
   'reference pages' : {'depends' : [lockstep_bench, lockstep_sim], 'timeout' : 1200, 'priority' : 0},
+  'serve clocks' : {'depends' : lockstep_sim},
   'serve command' : {'depends' : lockstep_sim},
   'serve connections' : {'depends' : lockstep_sim},
+  'serve exact' : {'depends' : lockstep_sim},
   'serve faults' : {'depends' : lockstep_sim},
   'serve hints' : {'depends' : lockstep_sim},
   'serve hunt' : {'depends' : lockstep_sim},
+  'serve kill client' : {'depends' : lockstep_sim},
   'serve like etcd' : {'depends' : lockstep_sim},
   'serve pytest' : {'depends' : lockstep_sim},
   'serve report' : {'depends' : lockstep_sim},

@@ -14,7 +14,6 @@ constexpr Duration kBriefOutage = Milliseconds(300);
 constexpr Duration kShortOutage =
     Seconds(3);  // outlasts an election, and most delays between retries
 constexpr Duration kLongOutageMin = Seconds(6);
-constexpr Duration kOutageMargin = Seconds(2);  // beyond a TTL or a timeout
 constexpr Duration kEtcdRequestTimeout = Seconds(7);
 constexpr std::size_t kRecoveryFaultsMax = 12;
 
@@ -77,6 +76,7 @@ const std::vector<FaultChoice>& FaultChoices() {
       {kPauseClient, kAll, OutageLength::kLong, kForcesRecovery},
       {kRestoreBackup, kAll, OutageLength::kShort, kForcesRecovery, Precondition::kNone, {kWrite}},
       {kNewMember, kAll, OutageLength::kShort},
+      {kKillClient, kAll, OutageLength::kShort, kForcesRecovery},
   };
   return choices;
 }

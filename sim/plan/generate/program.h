@@ -23,6 +23,9 @@ enum class FaultGroup : std::uint8_t {
 };
 std::vector<FaultKind> GeneratedProgramFaults(FaultGroup group);
 
+// A long outage outlasts a TTL or a timeout by this much.
+inline constexpr Duration kOutageMargin = Seconds(2);
+
 struct ProgramPlanOptions {
   std::int64_t nodes = 3;
   std::vector<FaultKind> kinds = {};

@@ -2,6 +2,8 @@
 
 import contextlib
 import functools
+import re
+import subprocess
 
 import pytest
 
@@ -32,3 +34,27 @@ def serve(programs, simulator):
         for cluster in clusters:
             if cluster[1].process.returncode is None:  # the test has not checked the exit code
                 cluster.finish()
+
+
+@functools.cache
+def _refusal_of(simulator, clock):
+    """Returns why this system cannot have the clock, or None."""
+    result = subprocess.run([simulator, 'serve', '--clock', clock, '--', 'true'], capture_output=True, text=True)
+    if result.returncode == 2 and re.search('forbids|x86-64', result.stderr):
+        return result.stderr.strip()
+    assert result.returncode == 0, result.stderr
+    return None
+
+
+@pytest.fixture
+def virtual_clock(simulator):
+    """Skips the test where tracing is forbidden."""
+    if refusal := _refusal_of(simulator, 'virtual'):
+        pytest.skip(refusal)
+
+
+@pytest.fixture
+def exact_clock(simulator):
+    """Skips the test where tracing or namespaces are forbidden."""
+    if refusal := _refusal_of(simulator, 'exact'):
+        pytest.skip(refusal)

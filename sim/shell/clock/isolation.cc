@@ -1,0 +1,124 @@
+#include "sim/shell/clock/isolation.h"
+
+#include <fcntl.h>
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include <filesystem>
+#include <fstream>
+#include <regex>
+#include <set>
+
+#include "absl/strings/str_cat.h"
+#include "sim/shell/private_network.h"
+
+namespace lockstep::sim {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr int kTracersPerProcessorMax = 1024;
+
+void Mount(const std::string& source, const std::string& target, const char* type,
+           unsigned long flags) {
+  if (mount(source.c_str(), target.c_str(), type, flags, nullptr) != 0) {
+    throw std::system_error(errno, std::generic_category(), "cannot mount " + target);
+  }
+}
+
+std::set<std::string> NamesInTmp(std::vector<std::string> words) {
+  for (char** variable = environ; *variable != nullptr; ++variable) {
+    if (!std::string_view(*variable).starts_with("OLDPWD=")) {
+      words.emplace_back(*variable);
+    }
+  }
+  words.push_back(fs::current_path());
+  std::set<std::string> names;
+  const std::regex up_to_separator("/tmp/([^/:;,'\"\\s]+)");
+  for (const std::string& word : words) {
+    for (std::sregex_iterator each(word.begin(), word.end(), up_to_separator), end; each != end;
+         ++each) {
+      names.insert((*each)[1]);
+    }
+    if (word.starts_with("/tmp/")) {  // the whole word may be a path with such a character
+      names.insert(word.substr(5, word.find('/', 5) - 5));
+    }
+  }
+  std::erase_if(
+      names, [](const std::string& name) { return name.empty() || name == "." || name == ".."; });
+  return names;
+}
+
+void MountPrivateTmp(const std::vector<std::string>& words) {
+  const std::set<std::string> names = NamesInTmp(words);
+  const Descriptor shared(open("/tmp", O_PATH | O_CLOEXEC));
+  Mount("tmpfs", "/tmp", "tmpfs", 0);
+  for (const std::string& name : names) {
+    const std::string source = absl::StrCat("/proc/self/fd/", shared.get(), "/", name);
+    const std::string target = "/tmp/" + name;
+    std::error_code is_missing;
+    if (fs::is_directory(source, is_missing)) {
+      fs::create_directory(target);
+    } else if (!fs::exists(source, is_missing) || !std::ofstream(target)) {
+      continue;
+    }
+    Mount(source, target, nullptr, MS_BIND | MS_REC);
+  }
+}
+
+}  // namespace
+
+// The name of an abstract socket is a lock that ends with its process.
+Descriptor TakeProcessor() {
+  cpu_set_t allowed;
+  CheckSystemCall(sched_getaffinity(0, sizeof(allowed), &allowed) == 0, "sched_getaffinity");
+  Descriptor lock(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const int current = sched_getcpu();
+  for (int attempt = 0;; ++attempt) {
+    const int processor = (current + attempt) % CPU_SETSIZE;
+    if (!CPU_ISSET(processor, &allowed)) {
+      continue;
+    }
+    const int rank = attempt / CPU_SETSIZE;
+    sockaddr_un name{.sun_family = AF_UNIX};
+    absl::StrCat("lockstep-sim/processor/", processor, "/", rank)
+        .copy(name.sun_path + 1, sizeof(name.sun_path) - 1);
+    if (bind(lock.get(), reinterpret_cast<const sockaddr*>(&name), sizeof(name)) == 0 ||
+        rank == kTracersPerProcessorMax) {
+      cpu_set_t one;
+      CPU_ZERO(&one);
+      CPU_SET(processor, &one);
+      CheckSystemCall(sched_setaffinity(0, sizeof(one), &one) == 0, "sched_setaffinity");
+      const sched_param no_priority{};
+      sched_setscheduler(0, SCHED_BATCH, &no_priority);  // refused only if its priority is lower
+      return lock;
+    }
+  }
+}
+
+void EnterNamespaces() {
+  EnterPrivateNetwork();
+  CheckSystemCall(unshare(CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC) == 0,
+                  "cannot create a PID namespace");
+}
+
+void MountPrivateFiles(const std::vector<std::string>& words) {
+  Mount("none", "/", nullptr, MS_REC | MS_PRIVATE);
+  Mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC);
+  // Runtimes size their thread pools and heaps by these.
+  for (const char* const hidden : {"/sys/fs/cgroup", "/sys/devices/system/cpu", "/dev/shm"}) {
+    if (fs::is_directory(hidden)) {
+      Mount("tmpfs", hidden, "tmpfs", 0);
+    }
+  }
+  for (const char* const list : {"online", "possible", "present"}) {
+    std::ofstream(fs::path("/sys/devices/system/cpu") / list) << "0\n";
+  }
+  if (fs::current_path() != "/tmp") {
+    MountPrivateTmp(words);
+  }
+}
+
+}  // namespace lockstep::sim

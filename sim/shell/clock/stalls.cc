@@ -1,0 +1,76 @@
+#include "sim/shell/clock/stalls.h"
+
+#include <sys/syscall.h>
+
+#include <algorithm>
+#include <set>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr std::uint64_t kPollsBeforeSpeedUp = 1000;
+constexpr std::uint64_t kPollsPerDoubling = 200;
+constexpr std::uint64_t kPollDoublingsMax = 10;
+constexpr Duration kFirstSlowPoll = Microseconds(100);
+
+bool MayWaitForCluster(const TracedThread& thread) {
+  constexpr long kMultiplexers[] = {SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_poll,
+                                    SYS_ppoll,      SYS_select,      SYS_pselect6};
+  return thread.socket != 0 || std::ranges::count(kMultiplexers, thread.call.number()) != 0;
+}
+
+}  // namespace
+
+Duration TimeOfPoll(const TracedThreads& threads) {
+  std::uint64_t polls = kPollsBeforeSpeedUp + kPollsPerDoubling * kPollDoublingsMax;
+  for (const TracedThread& thread : threads) {
+    if (thread.is_command && (thread.state == TracedThread::State::kBusy ||
+                              thread.state == TracedThread::State::kReady || thread.polls > 0)) {
+      polls = std::min(polls, thread.polls);
+    }
+  }
+  return polls < kPollsBeforeSpeedUp
+             ? Duration()
+             : kFirstSlowPoll * (1 << (polls - kPollsBeforeSpeedUp) / kPollsPerDoubling);
+}
+
+Duration MeasureSpinning(TracedThreads& threads, Duration threshold, const TracedThread** spinner) {
+  Duration longest;
+  for (TracedThread& thread : threads) {
+    if (thread.state != TracedThread::State::kBusy || !thread.is_command) {
+      continue;
+    }
+    const Duration total = thread.tracee.ProcessorTime();
+    const bool has_spun = thread.sample && thread.sample->calls == thread.calls;
+    const Duration used = has_spun ? total - thread.sample->processor_time : Duration();
+    thread.sample = {thread.calls, total, has_spun ? thread.sample->without_calls + used : used};
+    if (thread.sample->without_calls >= threshold && used > longest) {
+      longest = used;
+      *spinner = &thread;
+    }
+  }
+  return longest;
+}
+
+std::string DescribeDeadlock(const TracedThreads& threads) {
+  const auto can_wake = [](const TracedThread& thread) {
+    return thread.is_command && (thread.state != TracedThread::State::kInCall || thread.wait ||
+                                 MayWaitForCluster(thread));
+  };
+  if (std::ranges::any_of(threads, can_wake)) {
+    return "";
+  }
+  std::set<std::string> waits;
+  for (const TracedThread& thread : threads) {
+    if (thread.is_command) {
+      waits.insert(
+          absl::StrCat(thread.tracee.Name(), " in ", NameOfCall(thread.call.number()), "()"));
+    }
+  }
+  return absl::StrJoin(waits, ", ");
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,151 @@
+#include "sim/shell/clock/tracee.h"
+
+#include <elf.h>
+#include <fcntl.h>
+#include <sys/ptrace.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <sys/wait.h>
+
+#include <csignal>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+#include <string_view>
+
+#include "absl/strings/str_cat.h"
+
+namespace lockstep::sim {
+
+Tracee::Tracee(pid_t id, pid_t process)
+    : id_(id), process_(process), stat_(open(Path("stat").c_str(), O_RDONLY | O_CLOEXEC)) {
+  CheckSystemCall(stat_.is_open() || errno == ENOENT || errno == ESRCH,
+                  "cannot read the state of a thread");
+}
+
+std::string Tracee::Path(const std::string& name) const {
+  return absl::StrCat("/proc/", process_, "/task/", id_, "/", name);
+}
+
+std::string Tracee::Name() const {
+  std::string name;
+  std::getline(std::ifstream(absl::StrCat("/proc/", process_, "/comm")), name);
+  return name;
+}
+
+char Tracee::State() const {
+  std::array<char, 32> text;  // the ID, and a name of at most 15 bytes
+  const ssize_t size = pread(stat_.get(), text.data(), text.size(), 0);
+  return size > 0 ? text.at(std::string_view(text.data(), size).rfind(')') + 2) : 'X';
+}
+
+Duration Tracee::ProcessorTime() const {
+  std::array<char, 512> text{};
+  if (pread(stat_.get(), text.data(), text.size() - 1, 0) <= 0) {
+    return {};
+  }
+  const std::string line = text.data();
+  std::istringstream fields(line.substr(line.rfind(')') + 1));
+  std::string skipped;
+  for (int field = 3; field < 14; ++field) {
+    fields >> skipped;
+  }
+  std::int64_t user = 0;
+  std::int64_t system = 0;
+  fields >> user >> system;
+  return Seconds(user + system) / sysconf(_SC_CLK_TCK);
+}
+
+bool Tracee::ReadBytes(Word address, void* data, std::size_t size) const {
+  const iovec here{data, size};
+  const iovec there{reinterpret_cast<void*>(address), size};
+  return process_vm_readv(id_, &here, 1, &there, 1, 0) == static_cast<ssize_t>(size);
+}
+
+bool Tracee::WriteBytes(Word address, const void* data, std::size_t size) const {
+  const iovec here{const_cast<void*>(data), size};
+  const iovec there{reinterpret_cast<void*>(address), size};
+  return process_vm_writev(id_, &here, 1, &there, 1, 0) == static_cast<ssize_t>(size);
+}
+
+Word Tracee::AuxiliaryValue(Word type) const {
+  std::ifstream file(Path("auxv"), std::ios::binary);
+  for (Elf64_auxv_t entry{}; file.read(reinterpret_cast<char*>(&entry), sizeof(entry));) {
+    if (entry.a_type == type) {
+      return entry.a_un.a_val;
+    }
+  }
+  return 0;
+}
+
+struct stat Tracee::StatusOf(int descriptor) const {
+  struct stat status {};
+  stat(absl::StrCat("/proc/", id_, "/fd/", descriptor).c_str(), &status);
+  return status;
+}
+
+std::string Tracee::PathOf(int descriptor) const {
+  std::error_code ignored;
+  return std::filesystem::read_symlink(Path(absl::StrCat("fd/", descriptor)), ignored);
+}
+
+Descriptor Tracee::Borrow(int descriptor) const {
+  const Descriptor process(static_cast<int>(syscall(SYS_pidfd_open, process_, 0)));
+  Descriptor copy(process.is_open()
+                      ? static_cast<int>(syscall(SYS_pidfd_getfd, process.get(), descriptor, 0))
+                      : -1);
+  CheckSystemCall(copy.is_open() || errno == EBADF || errno == ESRCH, "pidfd_getfd");
+  return copy;
+}
+
+Registers Tracee::GetRegisters() const {
+  Registers registers{};
+  ptrace(PTRACE_GETREGS, id_, nullptr, &registers);
+  return registers;
+}
+
+void Tracee::SetRegisters(const Registers& registers) const {
+  ptrace(PTRACE_SETREGS, id_, nullptr, &registers);
+}
+
+std::int64_t Tracee::CallResult() const {
+  return ptrace(PTRACE_PEEKUSER, id_, offsetof(Registers, rax), nullptr);
+}
+
+std::int64_t Tracee::Inject(Word address, Word number, const std::array<Word, 3>& arguments) const {
+  const Registers saved = GetRegisters();
+  Word mask = 0;
+  const Word all = ~Word{0};
+  ptrace(PTRACE_GETSIGMASK, id_, sizeof(mask), &mask);
+  ptrace(PTRACE_SETSIGMASK, id_, sizeof(all), &all);
+  Registers call = SystemCall(saved)
+                       .With(0, arguments[0])
+                       .With(1, arguments[1])
+                       .With(2, arguments[2])
+                       .Returning(static_cast<std::int64_t>(number));
+  call.rip = address;
+  SetRegisters(call);
+  bool must_stop = false;
+  for (int stops = 0; stops < 2;) {  // at the beginning of the call, and at its end
+    ptrace(PTRACE_SYSCALL, id_, nullptr, nullptr);
+    siginfo_t stop{};
+    while (waitid(P_PID, id_, &stop, WEXITED | WSTOPPED | WNOWAIT | __WALL) != 0 &&
+           errno == EINTR) {
+    }
+    if (stop.si_code != CLD_TRAPPED) {
+      return -ESRCH;  // its exit is still to be reported
+    }
+    waitpid(id_, nullptr, __WALL);
+    stops += stop.si_status == (SIGTRAP | 0x80) ? 1 : 0;
+    must_stop |= stop.si_status == SIGSTOP;
+  }
+  const std::int64_t result = CallResult();
+  SetRegisters(saved);
+  ptrace(PTRACE_SETSIGMASK, id_, sizeof(mask), &mask);
+  if (must_stop) {
+    kill(process_, SIGSTOP);
+  }
+  return result;
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,64 @@
+"""`--clock exact` repeats a run, and a hunt with it searches schedules."""
+
+import os
+import re
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+import clock_programs
+from harness import run
+
+pytest_plugins = ['serve_fixtures']
+pytestmark = pytest.mark.usefixtures('exact_clock')
+
+PROGRAM = sys.executable, '-B', clock_programs.__file__
+
+
+def test_schedule_decides_the_output_and_the_recording(simulator, tmp_path):
+    def serve(number, schedule):
+        cores = ['taskset', '-c', min(os.sched_getaffinity(0))] if number % 2 else []
+        result = run(*cores, simulator, 'serve', '--clock', 'exact', '--schedule', schedule, '--record', number,
+                     '--fault', 'crash node=called for=2 nth=2', '--', *PROGRAM, 'noise', cwd=tmp_path)
+        return result.stdout, (tmp_path / str(number)).read_text()
+    with ThreadPoolExecutor(6) as pool:  # the runs are each other's load
+        *same, other = pool.map(serve, range(6), [7] * 5 + [8])
+    assert len(set(same)) == 1
+    assert other[0].splitlines()[-1] != same[0][0].splitlines()[-1] and other[1] != same[0][1]
+    assert 'verdict     clean' in run(simulator, 'run', '--plan', tmp_path / '0').stdout
+
+
+def test_hunt_finds_a_race_and_its_line_repeats_it(sim, tmp_path):
+    output = sim('hunt', '--clock', 'exact', '--faults', 'none', '--seeds', 200, '--out', 'found', '--',
+                 *PROGRAM, 'race', code=1, timeout=300).stdout
+    command = re.search(r'shrunk to 0 faults, and failed in 10 of 10 runs:\n(.*)', output)[1]
+    assert re.search(r'serve --clock exact --schedule \d+ -- ', command)
+    saved = (tmp_path / 'found/01-command/output.txt').read_text()
+    assert 'lost an update at' in saved and saved in run('sh', '-c', command, code=1, cwd=tmp_path).stderr
+
+
+@pytest.mark.parametrize('verb', [['serve'], ['hunt', '--seeds', 1]])
+def test_double_check_names_the_escape(sim, tmp_path, verb):
+    (tmp_path / 'state').write_text('')
+    result = sim(*verb, '--clock', 'exact', '--double-check', '--', 'sh', '-c', 'read line <state; echo "[$line]"; '
+                 'echo x >state', code=1 if verb == ['serve'] else 2)
+    assert 'the command differs between two runs with one schedule' in result.stderr
+    assert re.search(r'called write\(descriptor 1\) with different data', result.stderr)
+    assert f'different results: read({tmp_path}/state)' in result.stderr and '| []\n| [x]' in result.stderr
+
+
+def test_double_check_changes_nothing(sim):
+    flags = 'serve', '--clock', 'exact', '--seed', 3
+    assert sim(*flags, '--double-check', '--', *PROGRAM, 'noise').stdout == sim(*flags, '--', *PROGRAM, 'noise').stdout
+
+
+def test_tmp_has_only_what_the_command_names(simulator):
+    with tempfile.TemporaryDirectory(dir='/tmp') as named, tempfile.TemporaryDirectory(dir='/tmp') as other:
+        script = f'touch {named}/kept; cd /tmp; touch {Path(other).name}; ls'
+        listed = run(simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c', script).stdout.split()
+        assert {Path(named).name, Path(other).name} <= set(listed) and os.listdir(named) == ['kept']
+        assert 'No such file' in run(simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c',
+                                     f'cd /tmp; ls {Path(other).name}', code=2).stderr
