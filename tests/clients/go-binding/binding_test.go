@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"regexp"
@@ -42,6 +43,11 @@ func put(t *testing.T, cluster *locksteptest.Cluster) bool {
 	return !strings.Contains(call(t, cluster, "kv/put", `{"key":"YQ=="}`), `"error"`)
 }
 
+func putWithLease(t *testing.T, cluster *locksteptest.Cluster, ttl string) {
+	lease := regexp.MustCompile(`"ID":\s*"(\d+)"`).FindStringSubmatch(call(t, cluster, "lease/grant", `{"TTL":`+ttl+`}`))[1]
+	call(t, cluster, "kv/put", `{"key":"YQ==","lease":"`+lease+`"}`)
+}
+
 func exists(t *testing.T, cluster *locksteptest.Cluster) bool {
 	return strings.Contains(call(t, cluster, "kv/range", `{"key":"YQ=="}`), `"kvs"`)
 }
@@ -76,8 +82,7 @@ func TestOptions(t *testing.T) {
 
 func TestAdvance(t *testing.T) {
 	cluster := locksteptest.Start(t, locksteptest.Options{})
-	lease := regexp.MustCompile(`"ID":\s*"(\d+)"`).FindStringSubmatch(call(t, cluster, "lease/grant", `{"TTL":600}`))[1]
-	call(t, cluster, "kv/put", `{"key":"YQ==","lease":"`+lease+`"}`)
+	putWithLease(t, cluster, "600")
 	cluster.Advance(5 * time.Minute)
 	require(t, exists(t, cluster))
 	cluster.Advance(6 * time.Minute)
@@ -91,6 +96,49 @@ func TestInjectAndHeal(t *testing.T) {
 	cluster.Inject("no-space for=forever")
 	cluster.Heal()
 	require(t, put(t, cluster))
+}
+
+func TestSettle(t *testing.T) {
+	cluster := locksteptest.Start(t, locksteptest.Options{Faults: []string{"delay-request on=write nth=1 for=2"}})
+	client := http.Client{Timeout: 500 * time.Millisecond}
+	client.Post(cluster.URLs[0]+"/v3/kv/put", "application/json", strings.NewReader(`{"key":"YQ=="}`))
+	cluster.Settle()
+	require(t, exists(t, cluster))
+}
+
+var unusedFault = locksteptest.Options{Faults: []string{"lose-response key=other"}}
+
+func TestUnusedFault(t *testing.T) {
+	put(t, locksteptest.Start(t, unusedFault))
+}
+
+func TestSkipWithUnusedFault(t *testing.T) {
+	locksteptest.Run(t, unusedFault, func(t *testing.T, _ *locksteptest.Cluster) { t.Skip() })
+}
+
+func TestVirtualClock(t *testing.T) {
+	locksteptest.Run(t, locksteptest.Options{Clock: "virtual"}, func(t *testing.T, cluster *locksteptest.Cluster) {
+		other := locksteptest.Start(t, locksteptest.Options{})
+		putWithLease(t, cluster, "150")
+		putWithLease(t, other, "150")
+		time.Sleep(140 * time.Second)
+		require(t, exists(t, cluster) && exists(t, other))
+		time.Sleep(20 * time.Second)
+		require(t, !exists(t, cluster) && !exists(t, other))
+	})
+}
+
+func TestFailureInRun(t *testing.T) {
+	options := locksteptest.Options{Faults: []string{"lose-response on=write nth=1"}}
+	locksteptest.Run(t, options, func(t *testing.T, cluster *locksteptest.Cluster) { require(t, put(t, cluster)) })
+}
+
+func TestExactClock(t *testing.T) {
+	options := locksteptest.Options{Kinds: "lose-response", Clock: "exact", Flags: []string{"--no-shrink"}}
+	locksteptest.RunSeeds(t, "1", options, func(t *testing.T, cluster *locksteptest.Cluster) {
+		t.Log(rand.Int(), time.Now())
+		require(t, put(t, cluster))
+	})
 }
 
 var lostResponses = locksteptest.Options{Kinds: "lose-response"}

@@ -26,6 +26,7 @@ FAILURES = {
     'ClockWithStart': ['use Run or RunSeeds'],
     'FailureWithoutFaults': ['even without faults', 'the condition is false'],
     'NestedSeeds': ['cannot be nested'],
+    'UnusedFault': ['key=other', 'never began'],
     'UnexpectedExit': ['exit status 124', 'the command timed out'],
 }
 
@@ -66,7 +67,8 @@ def checks(simulator_dir, work):
     yield 'gofmt and go vet'
 
     shell(f'go test -c -o ../{program.name} ./binding')
-    for name in 'Healthy', 'Options', 'Advance', 'InjectAndHeal', 'OtherClustersStayHealthy':
+    for name in ('Healthy', 'Options', 'Advance', 'InjectAndHeal', 'Settle', 'SkipWithUnusedFault',
+                 'OtherClustersStayHealthy'):
         assert test(name) == 'PASS\n'
         yield f'Test{name} passes'
     assert '--- SKIP: TestSkip/seeds' in test('Skip', '-test.v') and not list(out.iterdir())
@@ -74,7 +76,7 @@ def checks(simulator_dir, work):
     for name, texts in FAILURES.items():
         printed = test(name, code=2 if name == 'Panic' else 1)
         assert all(text in printed for text in texts), printed
-        assert ('serve failed' in printed) == (name == 'UnexpectedExit'), printed
+        assert ('serve failed' in printed) == (name in ('UnusedFault', 'UnexpectedExit')), printed
         yield f'Test{name} fails, and says why'
 
     printed = test('Hunt', code=1)
@@ -99,6 +101,27 @@ def checks(simulator_dir, work):
     yield 'SIGKILL leaves no process'
     assert 'the -timeout of go test is near' in test('WaitInHunt', '-test.timeout=4s', code=1)
     yield 'a hunt ends before the timeout of go test'
+
+    def has_clock(clock):
+        return run('lockstep-sim', 'serve', '--clock', clock, '--', 'true', code=None, env=env).returncode != 2
+
+    if has_clock('virtual'):
+        assert test('VirtualClock') == 'PASS\n'
+        assert '--- SKIP' in test('SkipWithUnusedFault', '-test.v', LOCKSTEP_CLOCK='virtual')
+        line = repeat_line(test('FailureInRun', code=1, LOCKSTEP_CLOCK='virtual'))
+        assert '--clock virtual' in line and FAULT in run('sh', '-c', line, code=1).stderr
+        yield 'the virtual clock'
+    else:
+        assert 'exit status 2' in test('VirtualClock', code=1)
+        yield 'the virtual clock # SKIP'
+    if has_clock('exact'):
+        line = repeat_line(test('ExactClock', code=1))
+        first, second = (run('sh', '-c', line, code=1).stdout for _ in range(2))
+        assert 'the condition is false' in first and first == second, first + second
+        yield 'the exact clock'
+    else:
+        assert 'exit status 2' in test('ExactClock', code=1)
+        yield 'the exact clock # SKIP'
 
 
 if __name__ == '__main__':

@@ -18,7 +18,7 @@ from frameworks_page import assert_signal_leaves_no_process, repeat_line  # noqa
 
 PYTEST = (sys.executable, '-m', 'pytest', '-p', 'pytest_lockstep', '--strict-markers', '-Werror', '-v')
 PRELUDE = '''
-import http.client, json, os, time, unittest
+import contextlib, http.client, json, os, time, unittest
 import pytest
 from pytest_lockstep import ControlError
 
@@ -244,6 +244,64 @@ def test_control_ignores_proxies(suite):
         ''', http_proxy=f'http://127.0.0.1:{free_ports(1)[0]}', no_proxy='', NO_PROXY='')
 
 
+def test_settle_waits_for_a_delayed_request(suite):
+    suite('''
+        @pytest.mark.lockstep('delay-request on=write nth=1 for=2')
+        def test(lockstep):
+            connection = http.client.HTTPConnection(lockstep.endpoints[0], timeout=0.5)
+            connection.request('POST', '/v3/kv/put', '{"key": "YQ=="}')
+            with contextlib.suppress(TimeoutError), contextlib.closing(connection):
+                connection.getresponse()
+            lockstep.settle()
+            assert exists(lockstep)
+        ''')
+
+
+def test_unused_fault_fails_a_test_unless_that_is_skipped(suite):
+    output = suite('''
+        pytestmark = pytest.mark.lockstep('lose-response key=other')
+        def test(lockstep): put(lockstep)
+        def test_skip(lockstep): pytest.skip()
+        ''', code=1)
+    assert re.search('lose-response .*key=other', output) and 'never began' in output and '1 skipped, 1 error' in output
+
+
+@pytest.mark.parametrize('arguments, variable, clock', [
+    ([], '', 'virtual'), ([], 'virtual', 'real'), (['--lockstep-clock=virtual'], 'real', 'real')])
+def test_virtual_clock_is_shared_with_the_cluster(suite, virtual_clock, arguments, variable, clock):
+    assert passed(suite(f'''
+        @pytest.mark.lockstep(clock={clock!r})
+        def test(lockstep):
+            assert put(lockstep, lease=call(lockstep, 'lease/grant', TTL=150)['ID'])
+            time.sleep(140)
+            assert exists(lockstep)
+            time.sleep(20)
+            assert not exists(lockstep)
+        ''', *arguments, LOCKSTEP_CLOCK=variable)) == ['test']
+
+
+def test_virtual_clock_without_seeds_reports_a_failure_and_a_skip(suite, virtual_clock):
+    output = suite('''
+        pytestmark = pytest.mark.lockstep('lose-response on=write nth=1', clock='virtual')
+        def test(lockstep): assert put(lockstep), 'a put failed'
+        def test_skip(lockstep): pytest.skip()
+        ''', code=1)
+    assert 'lockstep-sim: fault: lose-response' in output and '1 failed, 1 skipped' in output
+    line = repeat_line(output)
+    assert 'lose-response' in Path(re.search(r'--html (\S+)', line)[1]).read_text()
+    assert 'a put failed' in run('sh', '-c', line, code=1, env={'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1}).stdout
+
+
+def test_exact_clock_repeats_a_failure_with_the_same_output(suite, exact_clock):
+    line = repeat_line(suite('''
+        @pytest.mark.lockstep(seeds=[1], kinds='lose-response', clock='exact', flags=['--no-shrink'])
+        def test(lockstep, tmp_path):
+            assert put(lockstep), (tmp_path, os.urandom(4), time.time())
+        ''', code=1))
+    first, second = (run('sh', '-c', line, code=1, env={'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1}) for _ in range(2))
+    assert '1 failed' in first.stdout and (first.stdout, first.stderr) == (second.stdout, second.stderr)
+
+
 @pytest.mark.parametrize('phase', ['setup', 'call', 'teardown'])
 def test_failure_shows_the_fault(suite, phase):
     output = suite(f'''
@@ -264,7 +322,8 @@ def test_failure_shows_the_fault(suite, phase):
 
 
 @pytest.mark.parametrize('marker, message', [
-    ("'flood'", 'there is no fault "flood"'), ("kinds='crash'", 'needs seeds'), ('seed=1', "argument 'seed'")])
+    ("'flood'", 'there is no fault "flood"'), ("kinds='crash'", 'needs seeds'), ('seed=1', "argument 'seed'"),
+    ("clock='fast'", 'exited with code 2:\n--clock')])
 def test_invalid_marker_fails(suite, marker, message):
     assert message in suite(f'@pytest.mark.lockstep({marker})\ndef test(lockstep): pass', code=1)
 
