@@ -154,7 +154,11 @@ func findings(out string) (text string) {
 		if !strings.Contains(cause.Explanation, " serve ") {
 			text += fmt.Sprintf("%s\nto repeat:\n%s\n", cause.Text, cause.ToRepeat)
 		}
-		text += fmt.Sprintf("%sreport: %s/story.html\n", cause.Explanation, cause.Artifacts)
+		report := cause.Artifacts + "/story.html"
+		if _, err := os.Stat(report); err != nil { // a crash leaves other files
+			report = cause.Artifacts
+		}
+		text += fmt.Sprintf("%sreport: %s\n", cause.Explanation, report)
 	}
 	text = regexp.MustCompile(`(?m)^ +`).ReplaceAllString(text, "")
 	return regexp.MustCompile(`(?m)^(fault|hint|note): `).ReplaceAllString(text, "lockstep-sim: $0")

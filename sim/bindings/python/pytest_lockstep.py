@@ -185,10 +185,20 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         run.failed |= report.failed
         run.skipped |= report.skipped
         # The hints come when the simulator exits. pytest shows the sections of a teardown with a failed call.
-        if run.failed and report.when != 'call':
+        if report.when == 'teardown' or (run.failed and report.when == 'setup'):
             report.sections.append((f'Captured stderr of lockstep-sim {report.when}', run.output()))
         if report.when == 'teardown':
             run.stderr.close()
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """Shows what weakens the verdict of a test that has passed. Python's warnings would fail it with -W error."""
+    passed = {report.nodeid for report in terminalreporter.getreports('passed')}
+    for report in terminalreporter.getreports(''):  # the report of a teardown has the sections of all phases
+        if report.when == 'teardown' and report.nodeid in passed:
+            output = '\n'.join(text for title, text in report.sections if 'lockstep-sim' in title)
+            for warning in re.findall(r'(?m)^(?:lockstep-sim: )?(warning: .*)', output):
+                terminalreporter.write_line(f'{report.nodeid}: lockstep-sim: {warning}', yellow=True)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -247,7 +257,9 @@ def _findings(out: str) -> str:
     for cause in json.loads(summary.read_bytes())['causes'] if summary.exists() else []:
         explanation = cause.get('explanation', '')
         unshrunk = '' if ' serve ' in explanation else f'{cause["text"]}\nto repeat:\n{cause["to_repeat"]}\n'
-        text += f'seed {cause["seed"]} failed\n{unshrunk}{explanation}report: {cause["artifacts"]}/story.html\n'
+        text += f'seed {cause["seed"]} failed\n{unshrunk}{explanation}'
+        report = Path(cause['artifacts'], 'story.html')
+        text += f'report: {report if report.exists() else report.parent}\n'  # a crash leaves other files
     return re.sub(r'(?m)^(?=(fault|hint|note): )', 'lockstep-sim: ', re.sub(r'(?m)^ +', '', text))
 
 

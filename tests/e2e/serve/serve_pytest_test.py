@@ -16,6 +16,8 @@ sys.path.append(str(ROOT / 'tests/e2e/docs'))
 
 from frameworks_page import assert_signal_leaves_no_process, repeat_line  # noqa: E402
 
+pytest_plugins = ['serve_fixtures']
+
 PYTEST = (sys.executable, '-m', 'pytest', '-p', 'pytest_lockstep', '--strict-markers', '-Werror', '-v')
 PRELUDE = '''
 import contextlib, http.client, json, os, time, unittest
@@ -257,6 +259,16 @@ def test_settle_waits_for_a_delayed_request(suite):
         ''')
 
 
+def test_pending_fault_is_a_warning_of_a_test_that_passes(suite):
+    output = suite('''
+        @pytest.mark.parametrize('_', [0, pytest.param(1, marks=pytest.mark.lockstep(seeds=[1], kinds='none'))])
+        def test(lockstep, _):
+            put(lockstep)
+            lockstep.inject('crash node=1 for=60')
+        ''')
+    assert set(re.findall(r'::(\S+): lockstep-sim: warning: .*settle', output)) == {'test[0]', 'test[1]'}
+
+
 def test_unused_fault_fails_a_test_unless_that_is_skipped(suite):
     output = suite('''
         pytestmark = pytest.mark.lockstep('lose-response key=other')
@@ -295,8 +307,8 @@ def test_virtual_clock_without_seeds_reports_a_failure_and_a_skip(suite, virtual
 def test_exact_clock_repeats_a_failure_with_the_same_output(suite, exact_clock):
     line = repeat_line(suite('''
         @pytest.mark.lockstep(seeds=[1], kinds='lose-response', clock='exact', flags=['--no-shrink'])
-        def test(lockstep, tmp_path):
-            assert put(lockstep), (tmp_path, os.urandom(4), time.time())
+        def test(lockstep):
+            assert put(lockstep), (os.urandom(4), time.time())
         ''', code=1))
     first, second = (run('sh', '-c', line, code=1, env={'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1}) for _ in range(2))
     assert '1 failed' in first.stdout and (first.stdout, first.stderr) == (second.stdout, second.stderr)
