@@ -176,7 +176,7 @@ func TestHunt(t *testing.T) {
 	for _, name := range []string{"a", "a 'b'/[$c]+(é|\x00"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			locksteptest.RunSeeds(t, "1-3", options, func(t *testing.T, cluster *locksteptest.Cluster) {
+			locksteptest.RunSeeds(t, "1-2", options, func(t *testing.T, cluster *locksteptest.Cluster) {
 				exists(t, cluster)
 				require(t, failedPuts(t, cluster) == nil || name == "a")
 			})

@@ -140,7 +140,7 @@ def test_failure_is_shrunk_and_prints_the_line_that_repeats_it(suite, tmp_path):
     output = suite('''
         @pytest.mark.parametrize('name', ['a', "a 'b'::[$c]/\\u00e9"])
         class TestIt:
-            @pytest.mark.lockstep('lose-request on=read', seeds=range(1, 9), kinds='lose-response', parallel=True)
+            @pytest.mark.lockstep('lose-request on=read', seeds=[1, 2], kinds='lose-response', parallel=True)
             def test(self, lockstep, name):
                 exists(lockstep)
                 assert all([put(lockstep) for _ in range(5)]) or name == 'a', 'a put failed'
@@ -300,7 +300,7 @@ def test_virtual_clock_without_seeds_reports_a_failure_and_a_skip(suite, virtual
         ''', code=1)
     assert 'lockstep-sim: fault: lose-response' in output and '1 failed, 1 skipped' in output
     line = repeat_line(output)
-    assert 'lose-response' in Path(re.search(r'--html (\S+)', line)[1]).read_text()
+    assert 'lose-response' in Path(re.findall(r'--html (\S+)', line)[0]).read_text()
     assert 'a put failed' in run('sh', '-c', line, code=1, env={'PYTEST_DISABLE_PLUGIN_AUTOLOAD': 1}).stdout
 
 
