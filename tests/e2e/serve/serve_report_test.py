@@ -182,7 +182,7 @@ def test_lease_ids_have_the_form_of_the_keys_of_locks(page, serve, tmp_path):
 @pytest.mark.parametrize('heals', [True, False], ids=['healed', 'until the end'])
 @pytest.mark.parametrize('fault', ['cut-off', 'half-open'])
 def test_client_receives_nothing_while_its_connection_is_silent(page, serve, tmp_path, fault, heals):
-    cluster = serve('--html', tmp_path / 'run.html')
+    cluster = serve('--nodes', 1, '--html', tmp_path / 'run.html')
     member = cluster[1]
     member.call('kv/put', {'key': b64('k'), 'lease': member.call('lease/grant', {'TTL': 60})['ID']})
     stream = member.send('watch', {'create_request': {'key': b64('k')}}).getresponse()
