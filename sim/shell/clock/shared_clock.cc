@@ -2,7 +2,7 @@
 
 #include <elf.h>
 #include <sys/auxv.h>
-#include <sys/ptrace.h>
+#include <sys/mman.h>
 #include <sys/shm.h>
 #include <sys/syscall.h>
 
@@ -13,10 +13,11 @@
 #include <stdexcept>
 #include <string_view>
 
-// The functions of the vDSO, for x86-64. They are copied to the segment's first page, and find Data in its second one.
+// The functions of the vDSO, for x86-64. Each process gets a copy in one page, and Data in the next.
 // They need no libc, and 16 bytes of stack.
 asm(R"(
     .pushsection .rodata
+    .balign 8
 lockstep_vdso_begin:
     .set .Lnow, lockstep_vdso_begin + 4096
     .set .Lreadings_left, .Lnow + 8
@@ -95,6 +96,7 @@ lockstep_vdso_getcpu:
 lockstep_vdso_getrandom:                # makes callers use the system call
     mov $-38, %rax                      # ENOSYS
     ret
+    .balign 8
 lockstep_vdso_end:
     .globl lockstep_vdso_begin, lockstep_vdso_clock_gettime
     .globl lockstep_vdso_gettimeofday, lockstep_vdso_time, lockstep_vdso_getcpu
@@ -179,7 +181,7 @@ struct SharedClock::Data {
 };
 
 // Unlike a file, a segment of System V can be mapped with a single system call.
-SharedClock::SharedClock(Duration date) : segment_(shmget(IPC_PRIVATE, 2 * kClockPageBytes, 0700)) {
+SharedClock::SharedClock(Duration date) : segment_(shmget(IPC_PRIVATE, kClockPageBytes, 0600)) {
   CheckSystemCall(segment_ >= 0, "shmget");
   void* const memory = shmat(segment_, nullptr, 0);
   shmctl(segment_, IPC_RMID, nullptr);  // takes effect when the last process has exited
@@ -187,33 +189,54 @@ SharedClock::SharedClock(Duration date) : segment_(shmget(IPC_PRIVATE, 2 * kCloc
   if (getauxval(AT_SYSINFO_EHDR) == 0) {
     throw std::runtime_error("this system has no vDSO");
   }
-  std::memcpy(memory, lockstep_vdso_begin, OffsetInCode(lockstep_vdso_end));
-  data_ = new (static_cast<char*>(memory) + kClockPageBytes)
-      Data{kStart.ns, kReadingsPerYield, date.ns - kStart.ns, 0};
+  data_ = new (memory) Data{kStart.ns, kReadingsPerYield, date.ns - kStart.ns, 0};
 }
 
-void SharedClock::Install(const Tracee& tracee) const {
+// Returns an errno.
+int SharedClock::TryToInstall(const Tracee& tracee) const {
   constexpr Word kCodeSegmentOf64Bits = 0x33;
   static const Vdso vdso;
   const Word base = tracee.AuxiliaryValue(AT_SYSINFO_EHDR);
-  const bool is_supported = tracee.GetRegisters().cs == kCodeSegmentOf64Bits && base != 0;
-  const std::int64_t code = is_supported ? tracee.Inject(base + vdso.syscall_instruction, SYS_shmat,
-                                                         {static_cast<Word>(segment_), 0, SHM_EXEC})
-                                         : -ENOEXEC;
-  bool succeeded = code > 0;
+  if (tracee.GetRegisters().cs != kCodeSegmentOf64Bits || base == 0) {
+    return ENOEXEC;
+  }
+  // The command may have changed to another user. The segment's creator keeps its rights.
+  shmid_ds segment{};
+  shmctl(segment_, IPC_STAT, &segment);
+  segment.shm_perm.uid = tracee.User();
+  shmctl(segment_, IPC_SET, &segment);
+  const Word instruction = base + vdso.syscall_instruction;
+  const std::int64_t code = tracee.Inject(
+      instruction, SYS_mmap,
+      {0, 2 * kClockPageBytes, PROT_READ | PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS, ~Word{0}, 0});
+  const std::int64_t data =
+      code < 0 ? code
+               : tracee.Inject(instruction, SYS_shmat,
+                               {static_cast<Word>(segment_), code + kClockPageBytes, SHM_REMAP});
+  if (data < 0) {
+    return static_cast<int>(-data);
+  }
+  bool succeeded = true;
+  for (Word offset = 0; offset < OffsetInCode(lockstep_vdso_end); offset += sizeof(Word)) {
+    Word word = 0;
+    std::memcpy(&word, lockstep_vdso_begin + offset, sizeof(word));
+    succeeded = succeeded && tracee.Poke(code + offset, word);
+  }
   for (const Elf64_Sym& symbol : vdso.symbols) {
-    if (const char* const function = ReplacementOf(vdso.names + symbol.st_name);
-        succeeded && function != nullptr) {
-      succeeded = ptrace(PTRACE_POKEDATA, tracee.id(),
-                         reinterpret_cast<Word>(&symbol.st_value) - vdso.base + base,
-                         code + OffsetInCode(function) - base) == 0;
+    if (const char* const function = ReplacementOf(vdso.names + symbol.st_name)) {
+      succeeded =
+          succeeded && tracee.Poke(reinterpret_cast<Word>(&symbol.st_value) - vdso.base + base,
+                                   code + OffsetInCode(function) - base);
     }
   }
-  if (const int error = code > 0 ? errno : static_cast<int>(-code);
-      !succeeded && tracee.State() == 't') {
+  return succeeded ? 0 : errno;
+}
+
+void SharedClock::Install(const Tracee& tracee) const {
+  if (const int error = TryToInstall(tracee); error != 0 && tracee.State() == 't') {
     throw std::runtime_error(
         "cannot replace the clock of " + tracee.Name() + ": " +
-        (is_supported ? std::strerror(error) : "it is not a readable program for x86-64"));
+        (error == ENOEXEC ? "it is not a readable program for x86-64" : std::strerror(error)));
   }
 }
 

@@ -48,6 +48,8 @@ class SharedClock {
  private:
   struct Data;
 
+  int TryToInstall(const Tracee& tracee) const;
+
   int segment_;
   Data* data_;
 };

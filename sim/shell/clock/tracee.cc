@@ -56,6 +56,12 @@ Duration Tracee::ProcessorTime() const {
   return Seconds(user + system) / sysconf(_SC_CLK_TCK);
 }
 
+uid_t Tracee::User() const {
+  struct stat status {};
+  stat(Path("").c_str(), &status);
+  return status.st_uid;
+}
+
 bool Tracee::ReadBytes(Word address, void* data, std::size_t size) const {
   const iovec here{data, size};
   const iovec there{reinterpret_cast<void*>(address), size};
@@ -112,17 +118,21 @@ std::int64_t Tracee::CallResult() const {
   return ptrace(PTRACE_PEEKUSER, id_, offsetof(Registers, rax), nullptr);
 }
 
-std::int64_t Tracee::Inject(Word address, Word number, const std::array<Word, 3>& arguments) const {
+bool Tracee::Poke(Word address, Word value) const {
+  return ptrace(PTRACE_POKEDATA, id_, address, value) == 0;
+}
+
+std::int64_t Tracee::Inject(Word address, Word number, const std::array<Word, 6>& arguments) const {
   const Registers saved = GetRegisters();
   Word mask = 0;
   const Word all = ~Word{0};
   ptrace(PTRACE_GETSIGMASK, id_, sizeof(mask), &mask);
   ptrace(PTRACE_SETSIGMASK, id_, sizeof(all), &all);
-  Registers call = SystemCall(saved)
-                       .With(0, arguments[0])
-                       .With(1, arguments[1])
-                       .With(2, arguments[2])
-                       .Returning(static_cast<std::int64_t>(number));
+  SystemCall injected(saved);
+  for (int i = 0; i < std::ssize(arguments); ++i) {
+    injected = injected.With(i, arguments.at(i));
+  }
+  Registers call = injected.Returning(static_cast<std::int64_t>(number));
   call.rip = address;
   SetRegisters(call);
   bool must_stop = false;

@@ -33,6 +33,7 @@ class Tracee {
   // The state as in proc(5), such as 'S' for a sleeping thread. 'X' if the thread is gone.
   char State() const;
   Duration ProcessorTime() const;
+  uid_t User() const;
 
   bool ReadBytes(Word address, void* data, std::size_t size) const;
   bool WriteBytes(Word address, const void* data, std::size_t size) const;
@@ -59,9 +60,11 @@ class Tracee {
   Registers GetRegisters() const;
   void SetRegisters(const Registers& registers) const;
   std::int64_t CallResult() const;
+  // Also writes to memory that is read-only.
+  bool Poke(Word address, Word value) const;
   // Lets the thread make a system call through the instruction at `address`, and returns its result.
   // REQUIRES: it has stopped at the end of a call, and the filter does not trace call `number`.
-  std::int64_t Inject(Word address, Word number, const std::array<Word, 3>& arguments) const;
+  std::int64_t Inject(Word address, Word number, const std::array<Word, 6>& arguments) const;
 
  private:
   std::string Path(const std::string& name) const;

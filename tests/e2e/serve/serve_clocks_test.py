@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -11,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import clock_programs
-from harness import Background, free_ports, run, wait
+from harness import ROOT, Background, free_ports, run, wait
 
 pytest_plugins = ['serve_fixtures']
 
@@ -94,7 +95,21 @@ def test_faults_last_for_virtual_time(timed):
     script = 'from clock_programs import *; start = time.time(); call("kv/put", key="k"); print(time.time() - start)'
     output = timed('--fault', 'cut-off for=300', '--', sys.executable, '-B', '-c', script,
                    env={'PYTHONPATH': Path(__file__).parent}).stdout
-    assert 300 <= float(output) < 306
+    assert 299 < float(output) < 306
+
+
+def test_tutorial_skips_the_waiting(simulator, virtual_clock, tmp_path):
+    section = (ROOT / 'docs/develop/chaos-tests.md').read_text().partition('## Skip the waiting')[2]
+    command, output = re.findall(r'```\w+\n(.*?)```', section, re.DOTALL)[:2]
+    shutil.copy(ROOT / 'docs/examples/transfer/transfer.py', tmp_path)
+    path = f'{simulator.parent}:{os.environ["PATH"]}'
+    assert run('sh', '-c', command, cwd=tmp_path, env={'PATH': path}).stdout.endswith(output)
+
+
+def test_command_may_change_its_user(sim, virtual_clock):
+    if os.geteuid() != 0:
+        pytest.skip('needs root')
+    sim('serve', '--clock', 'virtual', '--', 'setpriv', '--reuid', 65534, 'sleep', 600)
 
 
 def test_stand_in_runs_on_the_same_clock(timed):

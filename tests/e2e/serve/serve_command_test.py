@@ -51,7 +51,7 @@ def test_environment_and_standard_streams(sim):
     ('serve --record absent/plan -- touch started', 2, 'cannot write absent/plan'),
     ('hunt --seeds 1 --', 2, 'command'),
     ('hunt --seeds 1 --nodes 1', 2, 'needs a command'),
-    ('hunt --seeds 1 --double-check -- true', 2, 'do not apply'),
+    ('hunt --seeds 1 --beyond -- true', 2, 'do not apply'),
     ('hunt --seeds 1 --dry-run --faults bogus -- true', 2, 'bogus'),
     ('heal', 2, 'except with --stand-in'),
     ('heal --url bogus', 2, '--url: expected'),

@@ -42,12 +42,12 @@ def test_hunt_finds_a_race_and_its_line_repeats_it(sim, tmp_path):
 
 @pytest.mark.parametrize('verb', [['serve'], ['hunt', '--seeds', 1]])
 def test_double_check_names_the_escape(sim, tmp_path, verb):
-    (tmp_path / 'state').write_text('')
-    result = sim(*verb, '--clock', 'exact', '--double-check', '--', 'sh', '-c', 'read line <state; echo "[$line]"; '
-                 'echo x >state', code=1 if verb == ['serve'] else 2)
+    (tmp_path / 'state').write_text('y\n')
+    result = sim(*verb, '--clock', 'exact', '--double-check', '--', 'sh', '-c', 'echo $(cat state); echo x >state',
+                 code=1 if verb == ['serve'] else 2)
     assert 'the command differs between two runs with one schedule' in result.stderr
     assert re.search(r'called write\(descriptor 1\) with different data', result.stderr)
-    assert f'different results: read({tmp_path}/state)' in result.stderr and '| []\n| [x]' in result.stderr
+    assert f'different results: read({tmp_path}/state)' in result.stderr and '| y\n| x' in result.stderr
 
 
 def test_double_check_changes_nothing(sim):
