@@ -236,8 +236,8 @@ class ServeCommandLine {
             ->check(CLI::Range(1, 9))
             ->capture_default_str(),
         app->add_option("--outage-max", outage_max_,
-                        "Maximum duration of a generated fault; default: 15s, more than the "
-                        "shortest TTL in virtual time, or 500ms with transparent faults"),
+                        "Maximum duration of a generated fault; default: 15s, or 500ms with "
+                        "transparent faults"),
         app->add_option(
                "--port", command_.first_port,
                "Port of the first member; the others and the control port follow. Default: "

@@ -18,8 +18,6 @@ namespace lockstep::sim {
 namespace {
 
 constexpr Duration kFirstRunTimeout = Seconds(600);
-// Longer TTLs are seldom those of locks, and no test waits for them.
-constexpr Duration kOutlastedTtlMax = Seconds(600);
 constexpr Duration kWaitInterval = Milliseconds(200);
 
 Plan WithoutFaults(Plan plan) {
@@ -125,16 +123,6 @@ std::string CommandRunner::ObjectionTo(const LiveResult& healthy) const {
   return healthy.run.notices.unused.empty() ? "" : DescribeUnused(healthy.run);
 }
 
-void CommandRunner::AdaptTo(const ProgramProfile& profile) {
-  // A longer outage costs nothing in virtual time.
-  if (command_.clock != ClockKind::kReal && !command_.outage_max &&
-      std::ranges::count(command_.kinds, "transparent") == 0 &&
-      profile.shortest_ttl <= kOutlastedTtlMax) {
-    plan_options_.outage_max =
-        std::max(plan_options_.outage_max, profile.shortest_ttl + kOutageMargin);
-  }
-}
-
 ProgramProfile CommandRunner::RunHealthy() {
   WorkerPool pool(1, hunt_.seed_time_max + timeout() * (1 + kStarvedRepeatsMax),
                   [this](std::string_view) { return RunHealthyInWorker(); });
@@ -151,7 +139,6 @@ ProgramProfile CommandRunner::RunHealthy() {
     throw std::runtime_error(objection);
   }
   const ProgramProfile& profile = healthy.profile;
-  AdaptTo(profile);
   // After a fault, `settle` may wait for a lease to expire.
   const bool settles = std::ranges::count(healthy.recorded.recording.inputs,
                                           ProgramInput::Kind::kSettle, &ProgramInput::kind) != 0;

@@ -51,14 +51,13 @@ class CommandRunner {
   std::string RunHealthyInWorker() const;
   // Returns "" if the hunt can begin with this result of the run without faults.
   std::string ObjectionTo(const LiveResult& healthy) const;
-  void AdaptTo(const ProgramProfile& profile);
   void CheckGivenFaults() const;
 
   const ServeCommand& command_;
   const HuntOptions& hunt_;
   const Plan healthy_;
   Duration timeout_;
-  ProgramPlanOptions plan_options_;
+  const ProgramPlanOptions plan_options_;
   std::optional<StandIn> stand_in_;
   bool uses_private_networks_ = false;
   mutable bool has_private_network_ = false;  // in a worker

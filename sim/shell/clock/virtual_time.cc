@@ -74,7 +74,7 @@ void Isolate(const Step& step) {
 TraceResult RunInVirtualTime(const TraceOptions& options) {
   if (TimeUntilOthersWake().has_value()) {
     throw std::runtime_error(
-        "this process already runs in virtual time, so --clock real follows it");
+        "this process already runs in virtual time, which cannot be nested: leave out --clock");
   }
   return InChildProcess(options, [&options] {
     const Descriptor processor = TakeProcessor();

@@ -196,8 +196,8 @@ def test_usage_errors(sim, flags, error):
     assert error in sim(*flags.split(), code=2).stderr
 
 
-def test_virtual_hunt_outlasts_a_ttl_of_minutes(sim, virtual_clock):
+def test_virtual_hunt_outlasts_a_ttl_of_minutes_only_on_request(sim, virtual_clock):
     hunt = 'hunt', '--clock', 'virtual', '--faults', 'cut-off', '--seeds', 2, '--no-shrink'
-    output = sim(*hunt, '--', *PROGRAM, 'brief_lease', code=1).stdout
+    output = sim(*hunt, '--outage-max', '10m', '--', *PROGRAM, 'brief_lease', code=1).stdout
     assert "serve --clock virtual --fault 'cut-off for=122" in output and 'the outage was long' in output
-    sim(*hunt, '--outage-max', '15s', '--', *PROGRAM, 'brief_lease')
+    sim(*hunt, '--', *PROGRAM, 'brief_lease')
