@@ -51,23 +51,6 @@ std::set<std::string> NamesInTmp(std::vector<std::string> words) {
   return names;
 }
 
-void MountPrivateTmp(const std::vector<std::string>& words) {
-  const std::set<std::string> names = NamesInTmp(words);
-  const Descriptor shared(open("/tmp", O_PATH | O_CLOEXEC));
-  Mount("tmpfs", "/tmp", "tmpfs", 0);
-  for (const std::string& name : names) {
-    const std::string source = absl::StrCat("/proc/self/fd/", shared.get(), "/", name);
-    const std::string target = "/tmp/" + name;
-    std::error_code is_missing;
-    if (fs::is_directory(source, is_missing)) {
-      fs::create_directory(target);
-    } else if (!fs::exists(source, is_missing) || !std::ofstream(target)) {
-      continue;
-    }
-    Mount(source, target, nullptr, MS_BIND | MS_REC);
-  }
-}
-
 }  // namespace
 
 // The name of an abstract socket is a lock that ends with its process.
@@ -104,7 +87,7 @@ void EnterNamespaces() {
                   "cannot create a PID namespace");
 }
 
-void MountPrivateFiles(const std::vector<std::string>& words) {
+PrivateFiles::PrivateFiles(const std::vector<std::string>& words) {
   Mount("none", "/", nullptr, MS_REC | MS_PRIVATE);
   Mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC);
   // Runtimes size their thread pools and heaps by these.
@@ -117,7 +100,37 @@ void MountPrivateFiles(const std::vector<std::string>& words) {
     std::ofstream(fs::path("/sys/devices/system/cpu") / list) << "0\n";
   }
   if (fs::current_path() != "/tmp") {
-    MountPrivateTmp(words);
+    MountTmp(words);
+  }
+}
+
+std::string PrivateFiles::SharedPath(const std::string& name) const {
+  return absl::StrCat("/proc/self/fd/", shared_tmp_.get(), "/", name);
+}
+
+void PrivateFiles::MountTmp(const std::vector<std::string>& words) {
+  const std::set<std::string> names = NamesInTmp(words);
+  shared_tmp_ = Descriptor(open("/tmp", O_PATH | O_CLOEXEC));
+  Mount("tmpfs", "/tmp", "tmpfs", 0);
+  for (const std::string& name : names) {
+    const std::string target = "/tmp/" + name;
+    std::error_code is_missing;
+    if (fs::is_directory(SharedPath(name), is_missing)) {
+      fs::create_directory(target);
+    } else if (!fs::exists(SharedPath(name), is_missing) || !std::ofstream(target)) {
+      absent_.push_back(name);
+      continue;
+    }
+    Mount(SharedPath(name), target, nullptr, MS_BIND | MS_REC);
+  }
+}
+
+void PrivateFiles::KeepNewEntries() const {
+  using Copy = fs::copy_options;
+  for (const std::string& name : absent_) {
+    std::error_code ignored;  // it may be absent or a socket, or a parallel run may copy it too
+    fs::copy("/tmp/" + name, SharedPath(name),
+             Copy::recursive | Copy::overwrite_existing | Copy::copy_symlinks, ignored);
   }
 }
 

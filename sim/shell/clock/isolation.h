@@ -18,9 +18,22 @@ Descriptor TakeProcessor();
 // REQUIRES: this process has one thread.
 void EnterNamespaces();
 
-// For that child: mounts its own /proc, and an empty /tmp. That keeps only the entries which one of `words`, the
-// working directory or the environment names.
-void MountPrivateFiles(const std::vector<std::string>& words);
+// For that child: its own /proc, and an empty /tmp. That shares with the machine's only the entries which one of `words`,
+// the working directory or the environment names.
+class PrivateFiles {
+ public:
+  explicit PrivateFiles(const std::vector<std::string>& words);
+
+  // Copies the named entries that have been created since to the machine's /tmp.
+  void KeepNewEntries() const;
+
+ private:
+  void MountTmp(const std::vector<std::string>& words);
+  std::string SharedPath(const std::string& name) const;
+
+  Descriptor shared_tmp_;
+  std::vector<std::string> absent_;  // named entries
+};
 
 }  // namespace lockstep::sim
 

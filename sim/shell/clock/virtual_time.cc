@@ -59,9 +59,9 @@ TraceResult InChildProcess(const TraceOptions& options, const std::function<Trac
 }
 
 template <class Step>
-void Isolate(const Step& step) {
+auto Isolate(const Step& step) {
   try {
-    step();
+    return step();
   } catch (const std::system_error& error) {
     throw std::runtime_error(
         absl::StrCat("--clock exact needs namespaces, which this system forbids (", error.what(),
@@ -83,8 +83,10 @@ TraceResult RunInVirtualTime(const TraceOptions& options) {
     }
     Isolate(EnterNamespaces);
     return InChildProcess(options, [&options] {
-      Isolate([&options] { MountPrivateFiles(options.program); });
-      return RunTracer(options);
+      const PrivateFiles files = Isolate([&options] { return PrivateFiles(options.program); });
+      TraceResult result = RunTracer(options);
+      files.KeepNewEntries();
+      return result;
     });
   });
 }

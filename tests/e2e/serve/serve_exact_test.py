@@ -60,5 +60,8 @@ def test_tmp_has_only_what_the_command_names(simulator):
         script = f'touch {named}/kept; cd /tmp; touch {Path(other).name}; ls'
         listed = run(simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c', script).stdout.split()
         assert {Path(named).name, Path(other).name} <= set(listed) and os.listdir(named) == ['kept']
+        os.rmdir(other)
+        run(simulator, 'serve', '--clock', 'exact', '--', 'mkdir', '-p', f'{other}/report')
+        assert os.listdir(other) == ['report']
         assert 'No such file' in run(simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c',
                                      f'cd /tmp; ls {Path(other).name}', code=2).stderr
