@@ -88,8 +88,11 @@ void Child::CopyOutput(std::size_t pipe) {
     return;
   }
   if (std::FILE* const file = pipe == 0 ? stdout : stderr; passes_output_on_) {
-    std::fwrite(buffer.data(), 1, static_cast<std::size_t>(count), file);
-    std::fflush(file);
+    const auto size = static_cast<std::size_t>(count);
+    if (std::fwrite(buffer.data(), 1, size, file) != size || std::fflush(file) != 0) {
+      pipes_.at(pipe) =
+          Descriptor();  // the command then gets SIGPIPE, as it would without this copy
+    }
   }
   const net::MutexLock lock(mutex_);
   output_.append(buffer.data(), static_cast<std::size_t>(count));

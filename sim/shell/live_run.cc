@@ -355,7 +355,7 @@ class LiveRun {
     const bool has_changes = applied_faults_ != faults || ports_.HasChanges();
     ports_.Update();
     const std::size_t waiting = settler_.waiting();
-    settler_.Update(world_->cluster());
+    settler_.Update(world_->cluster(), std::max(world_->now(), PacedTime()));
     CopyLog();
     return has_changes || settler_.waiting() != waiting;
   }
@@ -414,7 +414,8 @@ class LiveRun {
                                         WIFEXITED(exit->status) && !exit->was_stopped)
                            : ""});
     } else if (child_ && MustStop()) {
-      const bool has_grace = Interrupted() && tcgetpgrp(STDIN_FILENO) == getpgrp();
+      const bool has_grace = Interrupted() && (tcgetpgrp(STDIN_FILENO) == getpgrp() ||
+                                               tcgetpgrp(STDERR_FILENO) == getpgrp());
       stop_at_ =
           stop_at_.value_or(lifetime_->Elapsed() + (has_grace ? kInterruptGrace : Duration()));
       if (lifetime_->Elapsed() >= *stop_at_) {
@@ -441,14 +442,17 @@ class LiveRun {
       result_.exit_code = kExitTimedOut;
       return absl::StrFormat("%s after %g s", kTimedOut, InSeconds(*options_.timeout));
     }
-    if (WIFSIGNALED(exit.status)) {
-      result_.exit_code = 128 + WTERMSIG(exit.status);
-      return absl::StrCat("the command was ended by a signal: ", strsignal(WTERMSIG(exit.status)));
+    // No process of the command is the parent of one that has been restarted, so none can notice its failure.
+    const bool restarted_failed = exit.status == 0 && exit.restarted_status != 0;
+    const int status = restarted_failed ? exit.restarted_status : exit.status;
+    const char* const who =
+        restarted_failed ? "a process that kill-client had restarted" : "the command";
+    if (WIFSIGNALED(status)) {
+      result_.exit_code = 128 + WTERMSIG(status);
+      return absl::StrCat(who, " was ended by a signal: ", strsignal(WTERMSIG(status)));
     }
-    result_.exit_code = WEXITSTATUS(exit.status);
-    return result_.exit_code == 0
-               ? ""
-               : absl::StrCat("the command exited with code ", result_.exit_code);
+    result_.exit_code = WEXITSTATUS(status);
+    return result_.exit_code == 0 ? "" : absl::StrCat(who, " exited with code ", result_.exit_code);
   }
 
   void CopyLog() {

@@ -37,8 +37,7 @@ void Settler::Add(SimTime now, Duration limit, ControlPort::Respond respond) {
   waiters_.push_back({now, limit, std::move(respond)});
 }
 
-void Settler::Update(Cluster& cluster) {
-  const SimTime now = cluster.now();
+void Settler::Update(Cluster& cluster, SimTime now) {
   for (auto waiter = waiters_.begin(); waiter != waiters_.end();) {
     waiter->obstacle = FindObstacle(cluster, *waiter);
     const bool is_clear = waiter->obstacle.empty();

@@ -25,8 +25,8 @@ class Settler {
 
   // Update() calls `respond`: with an error if the cluster has not settled within `limit` of its own time.
   void Add(SimTime now, Duration limit, ControlPort::Respond respond);
-  // Call it whenever the cluster has handled events. Does not block.
-  void Update(Cluster& cluster);
+  // Call it whenever the cluster has handled events. `now` is later than those if it is idle. Does not block.
+  void Update(Cluster& cluster, SimTime now);
   std::size_t waiting() const { return waiters_.size(); }
   // Why a request is still waiting, or "" if none is.
   std::string obstacle() const { return waiters_.empty() ? "" : waiters_.front().obstacle; }

@@ -13,6 +13,7 @@
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
+#include <set>
 #include <system_error>
 #include <utility>
 
@@ -115,10 +116,14 @@ class Supervisor {
     } else if (order->kind == SupervisorOrder::Kind::kKill) {
       Kill(order->process);
     } else if (const auto killed = killed_.extract(order->process.id)) {
-      pid_t other = 0;
+      pid_t restarted = 0;
       // In a PID namespace, the group has no ID.
-      exit_.exec_error = killed.mapped().image.Spawn(
-          group_ != 0 ? group_ : getpgrp(), killed.mapped().was_command ? &command_ : &other);
+      exit_.exec_error = killed.mapped().image.Spawn(group_ != 0 ? group_ : getpgrp(), &restarted);
+      if (killed.mapped().was_command) {
+        command_ = restarted;
+      } else {
+        restarted_.insert(restarted);
+      }
     }
   }
 
@@ -127,6 +132,7 @@ class Supervisor {
       const bool is_command = process.id == command_;
       killed_.emplace(process.id, Killed{*std::move(image), is_command});
       command_ = is_command ? 0 : command_;
+      restarted_.erase(process.id);
       server::SignalProcesses({process}, SIGKILL);
     }
   }
@@ -138,12 +144,15 @@ class Supervisor {
     while ((reaped = waitpid(-1, &status, WNOHANG)) > 0) {
       if (reaped == command_ && !std::exchange(has_exited_, true)) {
         exit_.status = status;
+      } else if (restarted_.erase(reaped) != 0 && status != 0) {
+        exit_.restarted_status = status;
       }
     }
     return reaped == 0;
   }
 
   void EndDescendants() {
+    restarted_.clear();
     if (!Reap()) {
       return;
     }
@@ -167,6 +176,7 @@ class Supervisor {
   pid_t command_ = 0;  // 0 while it is killed
   bool has_exited_ = false;
   std::map<pid_t, Killed> killed_;
+  std::set<pid_t> restarted_;  // apart from the command
   CommandExit exit_{.status = SIGKILL};
 };
 

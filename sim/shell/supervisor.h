@@ -28,6 +28,7 @@ struct SupervisorOrder {
 // What the supervisor sends once the command and all its descendants have ended.
 struct CommandExit {
   int status = 0;            // as from waitpid()
+  int restarted_status = 0;  // of a restarted descendant that has failed before the command's exit
   int exec_error = 0;        // the errno if the command or a killed process could not be started
   int leftovers = 0;         // descendants that were still running
   bool was_stopped = false;  // by the simulator

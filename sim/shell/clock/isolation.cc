@@ -21,6 +21,18 @@ namespace fs = std::filesystem;
 
 constexpr int kTracersPerProcessorMax = 1024;
 
+// TCP adapts its buffers and its segments to round-trip times, and may delay an acknowledgement, all in real time. With
+// these settings, what a socket sends arrives before the call returns, unless 32 MiB are unread.
+constexpr std::pair<const char*, const char*> kTcpSettings[] = {
+    {"tcp_rmem", "4096 67108864 67108864"},
+    {"tcp_wmem", "4096 33554432 33554432"},
+    {"tcp_moderate_rcvbuf", "0"},
+    {"tcp_slow_start_after_idle", "0"},
+    {"tcp_autocorking", "0"},
+    {"tcp_early_retrans", "0"},
+    {"tcp_no_metrics_save", "1"},
+    {"tcp_limit_output_bytes", "67108864"}};
+
 void Mount(const std::string& source, const std::string& target, const char* type,
            unsigned long flags) {
   if (mount(source.c_str(), target.c_str(), type, flags, nullptr) != 0) {
@@ -83,6 +95,9 @@ Descriptor TakeProcessor() {
 
 void EnterNamespaces() {
   EnterPrivateNetwork();
+  for (const auto& [name, value] : kTcpSettings) {
+    std::ofstream(fs::path("/proc/sys/net/ipv4") / name) << value;
+  }
   CheckSystemCall(unshare(CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC) == 0,
                   "cannot create a PID namespace");
 }

@@ -8,8 +8,6 @@
 #include <algorithm>
 #include <csignal>
 
-#include "sim/hunt/stopwatch.h"
-
 namespace lockstep::sim {
 namespace {
 
@@ -22,6 +20,13 @@ std::int64_t ContextSwitches() {
   rusage usage{};
   getrusage(RUSAGE_THREAD, &usage);
   return usage.ru_nvcsw + usage.ru_nivcsw;
+}
+
+// The vDSO would read the time-stamp counter (ForbidTimeStampCounter()).
+Duration RealTime() {
+  timespec now{};
+  syscall(SYS_clock_gettime, CLOCK_MONOTONIC, &now);
+  return Seconds(now.tv_sec) + Duration{now.tv_nsec};
 }
 
 bool IsAtRest(const TracedThread& thread) {
@@ -77,9 +82,9 @@ bool Quiescence::MayWakeFutex(const SystemCall& call) {
 
 void Quiescence::LetOthersRun() {
   if (++attempts_ <= kYieldsInARowMax && sleeps_left_ == 0) {
-    const Stopwatch watch;
+    const Duration start = RealTime();
     sched_yield();
-    if (watch.Elapsed() < kSlowYield) {
+    if (RealTime() - start < kSlowYield) {
       sleeps_after_slow_yield_ -= (sleeps_after_slow_yield_ + 63) / 64;
     } else {
       sleeps_left_ = sleeps_after_slow_yield_;

@@ -20,6 +20,7 @@ namespace {
 
 constexpr std::uint16_t kFirstChosenPort = 32'768;
 constexpr std::uint16_t kLastChosenPort = 60'999;
+constexpr Word kBacklogMax = 65'535;  // the kernel lowers it to its own limit
 constexpr std::uint16_t kDnsPort = 53;
 // Daemons that libc asks about users and hosts. It reads files if they are absent.
 constexpr std::string_view kLookupServices[] = {"/var/run/nscd/",        "/run/systemd/userdb/",
@@ -217,6 +218,8 @@ Answer Sockets::Enter(const Tracee& tracee, const SystemCall& call, ino_t inode)
       const Descriptor socket = tracee.Borrow(call.IntAt(0));
       SendWithoutDelay(socket);
       ChoosePort(socket, NameBy(getsockname, socket));
+      // A connection that finds the backlog full is repeated in real time.
+      tracee.SetRegisters(call.With(1, kBacklogMax).registers());
       return std::nullopt;
     }
     case SYS_connect:
@@ -252,6 +255,7 @@ void Sockets::CheckPeer(const Tracee& tracee, const SystemCall& call) const {
 void Sockets::Leave(const Tracee& tracee, const SystemCall& call, ino_t inode,
                     std::int64_t result) {
   if (call.number() == SYS_listen) {
+    tracee.SetRegisters(call.Returning(result));
     own_ports_.insert(PortIn(NameBy(getsockname, tracee.Borrow(call.IntAt(0)))));
   } else if (call.number() == SYS_connect && (result == 0 || result == -EINPROGRESS)) {
     Flush();

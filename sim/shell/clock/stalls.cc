@@ -11,6 +11,9 @@
 namespace lockstep::sim {
 namespace {
 
+constexpr Duration kCallTime = Microseconds(10);
+constexpr std::int64_t kCallsPerDoubling = 20'000;
+constexpr std::int64_t kCallDoublingsMax = 3;
 constexpr std::uint64_t kPollsBeforeSpeedUp = 1000;
 constexpr std::uint64_t kPollsPerDoubling = 200;
 constexpr std::uint64_t kPollDoublingsMax = 10;
@@ -23,6 +26,15 @@ bool MayWaitForCluster(const TracedThread& thread) {
 }
 
 }  // namespace
+
+Duration CallTime::Count(bool is_quiet) {
+  calls_ = std::min(calls_ + (is_quiet ? 0 : 1), kCallsPerDoubling * (kCallDoublingsMax + 1) - 1);
+  return kCallTime * (1 << calls_ / kCallsPerDoubling);
+}
+
+void CallTime::CountIdle(Duration duration) {
+  calls_ = std::max<std::int64_t>(calls_ - duration.ns / kCallTime.ns, 0);
+}
 
 Duration TimeOfPoll(const TracedThreads& threads) {
   std::uint64_t polls = kPollsBeforeSpeedUp + kPollsPerDoubling * kPollDoublingsMax;

@@ -10,6 +10,18 @@
 
 namespace lockstep::sim {
 
+// The virtual time of the command's system calls. A loop that retries without a pause would otherwise take far longer than
+// in real time to outlast a fault. So a command that is hardly ever idle gets a slower machine.
+class CallTime {
+ public:
+  // Returns the time of one more call. A quiet one, such as stat(), is no sign of such a loop.
+  Duration Count(bool is_quiet);
+  void CountIdle(Duration duration);
+
+ private:
+  std::int64_t calls_ = 0;  // that no idle time has made up for
+};
+
 // Returns the virtual time that one more poll without a result takes. It grows while all threads that can run only poll.
 Duration TimeOfPoll(const TracedThreads& threads);
 

@@ -33,8 +33,6 @@ using State = TracedThread::State;
 
 // 2026-01-01. A date in the future would make build tools discard their caches.
 constexpr Duration kFixedDate = Seconds(1'767'225'600);
-constexpr Duration kCallTime =
-    Microseconds(10);  // so that time passes for a command that never waits
 constexpr std::uint64_t kCallsPerTimeSlice = 1000;
 constexpr Duration kWatchdogInterval = Milliseconds(50);  // of real time
 // Of processor time without a system call: then the clock follows it, or a run with a schedule is given up.
@@ -60,6 +58,16 @@ void CatchTracerSignals() {
   const itimerval timer{ToTimeval(kWatchdogInterval), ToTimeval(kWatchdogInterval)};
   setitimer(ITIMER_REAL, &timer, nullptr);
   prctl(PR_SET_TIMERSLACK, 1);
+}
+
+// Traced threads may not read the counter, and a switch to a thread that may is slower. If a library of this process
+// reads it, that is allowed again.
+void ForbidTimeStampCounter() {
+  struct sigaction action = {};
+  action.sa_handler = [](int) { prctl(PR_SET_TSC, PR_TSC_ENABLE); };
+  action.sa_flags = SA_RESETHAND;
+  sigaction(SIGSEGV, &action, nullptr);
+  prctl(PR_SET_TSC, PR_TSC_SIGSEGV);
 }
 
 Duration RealDate() {
@@ -91,6 +99,7 @@ class Tracer {
     Add(Tracee(root_, root_), /*is_command=*/false);
     server::RaiseOpenFilesLimit(1 << 16);
     CatchTracerSignals();
+    ForbidTimeStampCounter();
   }
 
   TraceResult Run() {
@@ -384,7 +393,7 @@ class Tracer {
     }
     const bool has_polled = !is_quiet && thread.only_polls;
     thread.polls = has_result ? 0 : thread.polls + (has_polled ? 1 : 0);
-    clock_.Advance(kCallTime + (has_polled ? TimeOfPoll(threads_) : Duration()));
+    clock_.Advance(call_time_.Count(is_quiet) + (has_polled ? TimeOfPoll(threads_) : Duration()));
     command_ran_at_ = clock_.now();
     const bool ends_slice = ++thread.calls % kCallsPerTimeSlice == 0;
     if (!schedule_.has_value() && (ends_slice || has_polled)) {
@@ -432,9 +441,10 @@ class Tracer {
       after_next = std::min(after_next, std::max(next, thread.deadline()));
       next = std::min(next, thread.deadline());
     }
-    if (next == Instant::Never()) {
-      HandleEvent(0);  // only a signal from outside can help, such as SIGCONT
+    if (next == Instant::Never() || by_id_.at(root_)->state == State::kStopped) {
+      HandleEvent(0);  // such as SIGCONT after Ctrl-Z
     } else if (clock_.now() - command_ran_at_ < kDeadlockAfter || !EndDeadlock()) {
+      call_time_.CountIdle(next - clock_.now());
       clock_.Jump(next, after_next);
     }
   }
@@ -495,6 +505,7 @@ class Tracer {
   std::map<pid_t, int> unannounced_;  // the first stops of new threads
   Quiescence quiescence_{threads_};
   CallEffects effects_{quiescence_, root_};
+  CallTime call_time_;
   int busy_ = 0;  // threads
   bool has_started_ = false;
   bool has_sent_packets_ = false;

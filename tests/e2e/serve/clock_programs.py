@@ -146,6 +146,13 @@ def tcp_transfers():
     time.sleep(end - time.monotonic())
 
 
+def full_backlog():
+    listener = socket.create_server(('127.0.0.1', 0), backlog=1)
+    clients = [socket.create_connection(listener.getsockname(), timeout=1) for _ in range(10)]
+    time.sleep(100)
+    assert all(listener.accept() for _ in clients)
+
+
 def polling_the_clock():
     end = time.monotonic() + 100
     while time.monotonic() < end:
@@ -156,6 +163,16 @@ def polling_a_descriptor():
     with subprocess.Popen(['sleep', '100'], stdout=subprocess.PIPE) as child:
         while not select.select([child.stdout], [], [], 0)[0]:
             pass
+
+
+def busy_retries():
+    """Each call has a result, so it is no poll."""
+    end, calls = time.monotonic() + 3, 0
+    reader, writer = os.pipe()
+    while time.monotonic() < end:
+        calls += os.write(writer, b'x') + len(os.read(reader, 1))
+    assert calls < 100_000, calls
+    time.sleep(97)
 
 
 def stopped_child():
@@ -176,7 +193,8 @@ def lease_expiry():
 
 
 WAITS = [sleep, futex, select_and_poll, signal_wait, alarm, interrupted_sleep, ignored_signal, posix_timer, timerfd,
-         socket_timeouts, tcp_transfers, polling_the_clock, polling_a_descriptor, stopped_child, lease_expiry]
+         socket_timeouts, tcp_transfers, full_backlog, polling_the_clock, polling_a_descriptor, stopped_child,
+         lease_expiry]
 
 
 def measure(name):
@@ -227,6 +245,19 @@ def noise():
               socket.create_connection(listener.getsockname()).getsockname(), os.environ['ETCDCTL_ENDPOINTS'])
 
 
+def bulk():
+    """Prints in how many pieces 20 MB arrive."""
+    listener = socket.create_server(('127.0.0.1', 0))
+    if os.fork() == 0:
+        with socket.create_connection(listener.getsockname(), timeout=2) as client:
+            for _ in range(200):
+                client.sendall(bytes(100_000))
+        os._exit(0)
+    server = listener.accept()[0]
+    server.settimeout(2)
+    print(sum(1 for _ in iter(lambda: server.recv(30_000), b'')), time.time())
+
+
 def race():
     """Two threads increment a counter without a transaction. One begins a little later."""
     def increment(delay):
@@ -255,12 +286,13 @@ def count_starts(marker):
     time.sleep(0.2)
     call('kv/put', key='done', value='yes')
     print('start', len(starts) + 1, marker, os.environ.get('MARK'), os.path.basename(os.getcwd()), flush=True)
+    sys.exit(3 if os.environ.get('MARK') == 'fail' else 0)
 
 
-def parent_of_worker():
+def parent_of_worker(mark='kept'):
     os.mkdir('inner')
     worker = subprocess.Popen([sys.executable, __file__, 'count_starts', 'a b'], cwd='inner',
-                              env={**os.environ, 'MARK': 'kept'})
+                              env={**os.environ, 'MARK': mark})
     print('worker', worker.wait(), flush=True)
     while not get('done'):
         time.sleep(0.1)

@@ -6,7 +6,9 @@ import re
 import shutil
 import signal
 import socket
+import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -84,6 +86,32 @@ def test_slow_reader_of_the_output_stops_the_clock(simulator, clock):
     first, second = run('sh', '-c', f'"$0" serve --clock {clock} -- sh -c "{script}" | (sleep 1; cat >/dev/null)',
                         simulator).stderr.split()
     assert int(second) - int(first) <= 1
+
+
+def test_closed_output_ends_the_command(simulator, clock):
+    assert run('sh', '-c', f'"$0" serve --clock {clock} -- yes | head -n 1', simulator).stdout == 'y\n'
+
+
+def test_busy_command_does_not_hold_up_the_clock(sim, virtual_clock):
+    sim('serve', '--clock', 'virtual', '--', *PROGRAM, 'busy_retries')
+
+
+def test_settle_keeps_its_limit_while_all_members_are_down(timed, simulator):
+    script = '"$0" inject crash-all for=1000; date +%s; "$0" settle 10s; date +%s'
+    before, after = timed('--', 'sh', '-c', script, simulator).stdout.split()
+    assert int(after) - int(before) in (10, 11)
+
+
+def test_suspended_exact_run_stops_the_clock(simulator, exact_clock, tmp_path):
+    script = 'setsid sleep 500 & echo started; until test -e resumed; do sleep 0.01; done; date -u +%M'
+    with subprocess.Popen([simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c', script], cwd=tmp_path,
+                          stdout=subprocess.PIPE, process_group=0) as served:
+        assert served.stdout.readline() == b'started\n'
+        os.killpg(served.pid, signal.SIGTSTP)
+        time.sleep(0.5)
+        (tmp_path / 'resumed').touch()
+        os.killpg(served.pid, signal.SIGCONT)
+        assert int(served.communicate()[0]) < 8
 
 
 def test_timeout_is_in_virtual_time(timed):

@@ -31,6 +31,10 @@ def test_schedule_decides_the_output_and_the_recording(simulator, tmp_path):
     assert 'verdict     clean' in run(simulator, 'run', '--plan', tmp_path / '0').stdout
 
 
+def test_large_transfers_repeat(sim):
+    assert len({sim('serve', '--clock', 'exact', '--', *PROGRAM, 'bulk').stdout for _ in range(4)}) == 1
+
+
 def test_hunt_finds_a_race_and_its_line_repeats_it(sim, tmp_path):
     output = sim('hunt', '--clock', 'exact', '--faults', 'none', '--seeds', 200, '--out', 'found', '--',
                  *PROGRAM, 'race', code=1, timeout=300).stdout
@@ -47,7 +51,7 @@ def test_double_check_names_the_escape(sim, tmp_path, verb):
                  code=1 if verb == ['serve'] else 2)
     assert 'the command differs between two runs with one schedule' in result.stderr
     assert re.search(r'called write\(descriptor 1\) with different data', result.stderr)
-    assert f'different results: read({tmp_path}/state)' in result.stderr and '| y\n| x' in result.stderr
+    assert re.search(f'different results: .*read\\({tmp_path}/state', result.stderr) and '| y\n| x' in result.stderr
 
 
 def test_double_check_changes_nothing(sim):

@@ -28,6 +28,11 @@ def test_descendant_starts_again_as_it_was_started(sim, clock):
     assert sim('serve', *clock, *FAULT, '--', *PROGRAM, 'parent_of_worker').stdout == 'worker -9\nstart 2 a b kept inner\n'
 
 
+def test_failure_of_a_restarted_descendant_fails_the_virtual_run(sim, virtual_clock):
+    assert 'that kill-client had restarted exited with code 3' in sim(
+        'serve', '--clock', 'virtual', *FAULT, '--', *PROGRAM, 'parent_of_worker', 'fail', code=3).stderr
+
+
 def test_timeout_ends_a_command_that_stays_killed(sim):
     assert 'timed out' in sim('serve', '--timeout', '2s', '--fault', 'kill-client for=forever', '--',
                               *PROGRAM, 'count_starts', 'word', code=124).stderr
