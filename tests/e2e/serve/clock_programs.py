@@ -1,4 +1,4 @@
-"""Programs for the tests of virtual clocks. The first argument names the function to run, and the others are its own."""
+"""Programs for the tests of virtual clocks. The first argument names a function, and the others are its own."""
 
 import base64
 import contextlib

@@ -38,7 +38,7 @@ setTimeout(() => console.log(Math.round((Date.now() - start) / 1000), Math.rando
         long start = System.nanoTime();
         Thread.sleep(50000);
         new java.util.concurrent.SynchronousQueue<String>().poll(50, java.util.concurrent.TimeUnit.SECONDS);
-        System.out.println((System.nanoTime() - start) / 1000000000 + " " + java.util.UUID.randomUUID() + Math.random());
+        System.out.println((System.nanoTime() - start) / 1000000000 + " " + java.util.UUID.randomUUID());
     }
 }''')}
 
@@ -208,8 +208,8 @@ def test_forbidden_tracing_is_reported(simulator, virtual_clock, tmp_path, verb,
 
 
 def test_forbidden_namespaces_are_reported(simulator, virtual_clock):
-    assert 'needs namespaces' in run(*PROGRAM, 'forbid', 'unshare', simulator, 'serve', '--clock', 'exact', '--', 'true',
-                                     code=2).stderr
+    result = run(*PROGRAM, 'forbid', 'unshare', simulator, 'serve', '--clock', 'exact', '--', 'true', code=2)
+    assert 'needs namespaces' in result.stderr
 
 
 @pytest.mark.parametrize('flags, error', [

@@ -25,7 +25,8 @@ def test_command_starts_again(sim, clock, tmp_path):
 
 
 def test_descendant_starts_again_as_it_was_started(sim, clock):
-    assert sim('serve', *clock, *FAULT, '--', *PROGRAM, 'parent_of_worker').stdout == 'worker -9\nstart 2 a b kept inner\n'
+    output = sim('serve', *clock, *FAULT, '--', *PROGRAM, 'parent_of_worker').stdout
+    assert output == 'worker -9\nstart 2 a b kept inner\n'
 
 
 def test_failure_of_a_restarted_descendant_fails_the_virtual_run(sim, virtual_clock):
