@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "net/shell/mutex.h"
-#include "sim/shell/descriptor.h"
+#include "sim/shell/os/descriptor.h"
 #include "sim/shell/supervisor.h"
 
 namespace lockstep::sim {

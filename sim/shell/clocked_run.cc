@@ -19,7 +19,7 @@
 #include "sim/shell/clock/virtual_time.h"
 #include "sim/shell/crash_trace.h"
 #include "sim/shell/journal.h"
-#include "sim/shell/memory_file.h"
+#include "sim/shell/os/memory_file.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {

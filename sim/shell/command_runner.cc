@@ -10,7 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "sim/hunt/starved_runs.h"
 #include "sim/hunt/worker_pool.h"
-#include "sim/shell/private_network.h"
+#include "sim/shell/os/private_network.h"
 #include "sim/shell/serve.h"
 #include "sim/shell/settler.h"
 

@@ -1,19 +1,18 @@
 sim_shell_src = files(
-  'child.cc', 'client_process.cc', 'clocked_run.cc', 'command_hunt.cc', 'command_runner.cc', 'control.cc',
-  'crash_trace.cc', 'fault_shrinker.cc', 'front.cc', 'journal.cc', 'live_run.cc', 'member_ports.cc',
-  'private_network.cc', 'command_faults.cc', 'process_image.cc', 'serve.cc', 'settler.cc', 'stand_in.cc',
+  'child.cc', 'client_process.cc', 'clocked_run.cc', 'command_faults.cc', 'command_hunt.cc', 'command_runner.cc',
+  'control.cc', 'crash_trace.cc', 'fault_shrinker.cc', 'front.cc', 'journal.cc', 'live_run.cc',
+  'member_ports.cc', 'os/private_network.cc', 'os/process_image.cc', 'serve.cc', 'settler.cc', 'stand_in.cc',
   'stand_in_process.cc', 'starvation_meter.cc', 'supervisor.cc', 'test_output.cc', 'unused_faults.cc', 'wire.cc')
 
 # The tracer of the virtual clocks.
 tracer_src = files('clock/unsupported.cc')
 tracer_deps = [absl_dep]
 if host_machine.cpu_family() == 'x86_64'
-  tracer_src = files(
-    'clock/call_effects.cc',
-    'clock/call_log.cc', 'clock/isolation.cc', 'clock/quiescence.cc', 'clock/root_process.cc', 'clock/schedule.cc',
-    'clock/shared_clock.cc', 'clock/sockets.cc', 'clock/stalls.cc', 'clock/system_calls.cc',
-    'clock/timed_wait.cc', 'clock/timers.cc', 'clock/tracee.cc', 'clock/tracer.cc', 'clock/virtual_machine.cc',
-    'clock/virtual_time.cc')
+  tracer_src += files(
+    'clock/call_effects.cc', 'clock/call_log.cc', 'clock/isolation.cc', 'clock/quiescence.cc',
+    'clock/root_process.cc', 'clock/schedule.cc', 'clock/shared_clock.cc', 'clock/sockets.cc',
+    'clock/stalls.cc', 'clock/system_calls.cc', 'clock/timed_wait.cc', 'clock/timers.cc', 'clock/tracee.cc',
+    'clock/tracer.cc', 'clock/virtual_machine.cc', 'clock/virtual_time.cc')
   tracer_deps += dependency('libseccomp')
 endif
 tracer_lib = static_library('sim_tracer', tracer_src, dependencies : tracer_deps,

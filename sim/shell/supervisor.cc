@@ -19,7 +19,7 @@
 
 #include "absl/strings/numbers.h"
 #include "sim/hunt/stopwatch.h"
-#include "sim/shell/process_image.h"
+#include "sim/shell/os/process_image.h"
 
 namespace lockstep::sim {
 namespace {

@@ -36,7 +36,7 @@ LAYERS = {
             'check/membership', 'check/liveness', 'report', 'drills',
             'workload/user', 'workload/requests', 'workload/scripts', 'workload', 'load', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'world/procedures',
-            'hunt', 'explore', 'cli', 'shell'),
+            'hunt', 'explore', 'cli', 'shell/os', 'shell/clock', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/port', 'node/etcd_files', 'node/inspect', 'node/datadir',
                'node/runtime', 'node/auth', 'node/standby', 'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',

@@ -12,7 +12,7 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "sim/shell/private_network.h"
+#include "sim/shell/os/private_network.h"
 
 namespace lockstep::sim {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/shell/descriptor.h"
+#include "sim/shell/os/descriptor.h"
 
 namespace lockstep::sim {
 

@@ -29,6 +29,10 @@ Duration RealTime() {
   return Seconds(now.tv_sec) + Duration{now.tv_nsec};
 }
 
+bool WaitsForChild(const TracedThread& thread) {
+  return thread.call.number() == SYS_wait4 || thread.call.number() == SYS_waitid;
+}
+
 bool IsAtRest(const TracedThread& thread) {
   const char state = thread.tracee.State();
   if (state == 'Z' || state == 'X') {
@@ -36,6 +40,10 @@ bool IsAtRest(const TracedThread& thread) {
   }
   if (thread.state != TracedThread::State::kInCall) {
     return state == 't';
+  }
+  // Other calls find out that they must wait before they take the state S.
+  if (state == 'S' && WaitsForChild(thread)) {
+    return thread.tracee.HasLeftRunQueue() && thread.tracee.State() == 'S';
   }
   return !thread.waits_outside && (state == 'S' || (state == 'D' && thread.has_vforked));
 }
@@ -52,7 +60,7 @@ void Quiescence::MayWake(Wakes wakes) {
     const long call = thread.call.number();
     if (wakes == Wakes::kAnybody ||
         (thread.state == TracedThread::State::kInCall && !thread.waits_for_futex() &&
-         call != SYS_nanosleep && call != SYS_clock_nanosleep)) {
+         !WaitsForChild(thread) && call != SYS_nanosleep && call != SYS_clock_nanosleep)) {
       MayWake(thread);
     }
   }

@@ -13,7 +13,7 @@
 
 #include "sim/shell/clock/system_calls.h"
 #include "sim/shell/clock/tracee.h"
-#include "sim/shell/process_image.h"
+#include "sim/shell/os/process_image.h"
 
 namespace lockstep::sim {
 namespace {

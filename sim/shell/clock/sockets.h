@@ -14,7 +14,7 @@
 
 #include "core/types.h"
 #include "sim/shell/clock/tracee.h"
-#include "sim/shell/descriptor.h"
+#include "sim/shell/os/descriptor.h"
 
 namespace lockstep::sim {
 

@@ -13,7 +13,7 @@ namespace lockstep::sim {
 // The sleeping threads that a call may wake. Each includes those before it.
 enum class Wakes : std::uint8_t {
   kNobody,
-  kDescriptorWaits,  // all but those that wait for a futex or for a time
+  kDescriptorWaits,  // all but those that wait for a futex, a child or a time
   kAnybody,
 };
 

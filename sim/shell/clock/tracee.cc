@@ -39,6 +39,12 @@ char Tracee::State() const {
   return size > 0 ? text.at(std::string_view(text.data(), size).rfind(')') + 2) : 'X';
 }
 
+bool Tracee::HasLeftRunQueue() const {
+  std::string word;
+  std::ifstream(Path("syscall")) >> word;
+  return word != "running";
+}
+
 Duration Tracee::ProcessorTime() const {
   std::array<char, 512> text{};
   if (pread(stat_.get(), text.data(), text.size() - 1, 0) <= 0) {

@@ -15,7 +15,7 @@
 #include <string>
 
 #include "core/types.h"
-#include "sim/shell/descriptor.h"
+#include "sim/shell/os/descriptor.h"
 
 namespace lockstep::sim {
 
@@ -32,6 +32,8 @@ class Tracee {
   std::string Name() const;
   // The state as in proc(5), such as 'S' for a sleeping thread. 'X' if the thread is gone.
   char State() const;
+  // Unlike State(), this tells a thread that sleeps from one that was preempted just before. It may wait.
+  bool HasLeftRunQueue() const;
   Duration ProcessorTime() const;
   uid_t User() const;
 

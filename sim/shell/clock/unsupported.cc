@@ -4,6 +4,7 @@
 
 #include "sim/shell/clock/virtual_time.h"
 
+#ifndef __x86_64__
 namespace lockstep::sim {
 
 TraceResult RunInVirtualTime(const TraceOptions&) {
@@ -13,3 +14,4 @@ TraceResult RunInVirtualTime(const TraceOptions&) {
 std::optional<Duration> TimeUntilOthersWake() { return std::nullopt; }
 
 }  // namespace lockstep::sim
+#endif

@@ -13,7 +13,7 @@
 #include "sim/shell/clock/isolation.h"
 #include "sim/shell/clock/shared_clock.h"
 #include "sim/shell/clock/tracer.h"
-#include "sim/shell/memory_file.h"
+#include "sim/shell/os/memory_file.h"
 
 namespace lockstep::sim {
 namespace {

@@ -54,9 +54,10 @@ def futex():
 def select_and_poll():
     pipe = os.pipe()[0]
     assert select.select([pipe], [], [], 30) == ([], [], [])
-    for waiter, timeout in (select.poll(), 30_000), (select.epoll(), 40):
-        waiter.register(pipe, select.POLLIN)
-        assert waiter.poll(timeout) == []
+    poll, epoll = select.poll(), select.epoll()
+    poll.register(pipe, select.POLLIN)
+    epoll.register(pipe, select.EPOLLIN)
+    assert poll.poll(30_000) == [] and epoll.poll(40) == []
 
 
 def signal_wait():
@@ -89,6 +90,7 @@ def ignored_signal():
     with subprocess.Popen(['sleep', '30']):
         assert LIBC.epoll_wait(waiter.fileno(), events, 1, 50_000) == 0
     with subprocess.Popen(['sleep', '30']), subprocess.Popen(['sleep', '50'], stdout=subprocess.PIPE) as last:
+        assert last.stdout
         waiter.register(last.stdout)
         assert LIBC.epoll_wait(waiter.fileno(), events, 1, -1) == 1
 
@@ -256,6 +258,19 @@ def bulk():
     server = listener.accept()[0]
     server.settimeout(2)
     print(sum(1 for _ in iter(lambda: server.recv(30_000), b'')), time.time())
+
+
+def reap():
+    """With many children, the kernel is often preempted while it looks for one that has exited."""
+    for _ in range(100):
+        if os.fork() == 0:
+            time.sleep(10)
+            os._exit(0)
+    null = open(os.devnull, 'wb', buffering=0)
+    for _ in range(5000):
+        os.waitpid(-1, os.WNOHANG)
+        null.write(b'x')  # so that this is no loop of polls
+    print(time.time())
 
 
 def race():

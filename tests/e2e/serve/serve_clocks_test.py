@@ -106,7 +106,7 @@ def test_suspended_exact_run_stops_the_clock(simulator, exact_clock, tmp_path):
     script = 'setsid sleep 500 & echo started; until test -e resumed; do sleep 0.01; done; date -u +%M'
     with subprocess.Popen([simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c', script], cwd=tmp_path,
                           stdout=subprocess.PIPE, process_group=0) as served:
-        assert served.stdout.readline() == b'started\n'
+        assert served.stdout and served.stdout.readline() == b'started\n'
         os.killpg(served.pid, signal.SIGTSTP)
         time.sleep(0.5)
         (tmp_path / 'resumed').touch()

@@ -26,7 +26,8 @@ def test_schedule_decides_the_output_and_the_recording(simulator, tmp_path):
         return result.stdout, (tmp_path / str(number)).read_text()
     with ThreadPoolExecutor(6) as pool:  # the runs are each other's load
         *same, other = pool.map(serve, range(6), [7] * 5 + [8])
-    assert len(set(same)) == 1
+    for result in same:
+        assert result[0] == same[0][0] and result[1] == same[0][1]
     assert other[0].splitlines()[-1] != same[0][0].splitlines()[-1] and other[1] != same[0][1]
     assert 'verdict     clean' in run(simulator, 'run', '--plan', tmp_path / '0').stdout
 
@@ -35,10 +36,16 @@ def test_large_transfers_repeat(sim):
     assert len({sim('serve', '--clock', 'exact', '--', *PROGRAM, 'bulk').stdout for _ in range(4)}) == 1
 
 
+def test_preempted_wait_for_a_child_is_no_sleep(sim):
+    with ThreadPoolExecutor(4) as pool:
+        results = pool.map(lambda _: sim('serve', '--clock', 'exact', '--', *PROGRAM, 'reap'), range(4))
+    assert len({result.stdout for result in results}) == 1
+
+
 def test_hunt_finds_a_race_and_its_line_repeats_it(sim, tmp_path):
     output = sim('hunt', '--clock', 'exact', '--faults', 'none', '--seeds', 200, '--out', 'found', '--',
                  *PROGRAM, 'race', code=1, timeout=300).stdout
-    command = re.search(r'shrunk to 0 faults, and failed in 10 of 10 runs:\n(.*)', output)[1]
+    command, = re.findall(r'shrunk to 0 faults, and failed in 10 of 10 runs:\n(.*)', output)
     assert re.search(r'serve --clock exact --schedule \d+ -- ', command)
     saved = (tmp_path / 'found/01-command/output.txt').read_text()
     assert 'lost an update at' in saved and saved in run('sh', '-c', command, code=1, cwd=tmp_path).stderr

@@ -54,7 +54,8 @@ class Program:
 
     def txn(self, branch, key, client=''):
         """A write that reads `key` in its `branch`: a path of s (success) and f (failure). Upper case is not taken."""
-        encode = str.encode if client else b64
+        def encode(text):
+            return text.encode() if client else b64(text)
         operations = [{'request_range': {'key': encode(key)}}]
         for step in reversed(branch):
             succeeds = step in 'sF'

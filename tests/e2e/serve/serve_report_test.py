@@ -194,7 +194,7 @@ def test_client_receives_nothing_while_its_connection_is_silent(page, serve, tmp
     cluster.finish()
     page.open(tmp_path / 'run.html')
     rows = [text for text in page.texts('.calls .call') if re.search('receives Watch|connection reset', text)]
-    assert [float(re.match(r'\+(\S+) s', text)[1]) >= 100 for text in rows] == [True] * heals
+    assert [float(re.findall(r'^\+(\S+) s', text)[0]) >= 100 for text in rows] == [True] * heals
 
 
 def test_failed_oracle_keeps_the_view_of_the_cluster(page, report, tmp_path):

@@ -1,4 +1,4 @@
-#include "sim/shell/private_network.h"
+#include "sim/shell/os/private_network.h"
 
 #include <net/if.h>
 #include <net/route.h>

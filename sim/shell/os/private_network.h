@@ -1,7 +1,7 @@
 // Network namespaces, in which parallel runs can use the same ports.
 
-#ifndef LOCKSTEP_SIM_SHELL_PRIVATE_NETWORK_H_
-#define LOCKSTEP_SIM_SHELL_PRIVATE_NETWORK_H_
+#ifndef LOCKSTEP_SIM_SHELL_OS_PRIVATE_NETWORK_H_
+#define LOCKSTEP_SIM_SHELL_OS_PRIVATE_NETWORK_H_
 
 namespace lockstep::sim {
 
@@ -15,4 +15,4 @@ bool CanEnterPrivateNetwork();
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_SHELL_PRIVATE_NETWORK_H_
+#endif  // LOCKSTEP_SIM_SHELL_OS_PRIVATE_NETWORK_H_

@@ -1,7 +1,7 @@
 // A file in memory, through which one process leaves a message of any size for another.
 
-#ifndef LOCKSTEP_SIM_SHELL_MEMORY_FILE_H_
-#define LOCKSTEP_SIM_SHELL_MEMORY_FILE_H_
+#ifndef LOCKSTEP_SIM_SHELL_OS_MEMORY_FILE_H_
+#define LOCKSTEP_SIM_SHELL_OS_MEMORY_FILE_H_
 
 #include <sys/mman.h>
 #include <unistd.h>
@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/shell/descriptor.h"
+#include "sim/shell/os/descriptor.h"
 
 namespace lockstep::sim {
 
@@ -43,4 +43,4 @@ class MemoryFile {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_SHELL_MEMORY_FILE_H_
+#endif  // LOCKSTEP_SIM_SHELL_OS_MEMORY_FILE_H_

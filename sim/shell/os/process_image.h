@@ -1,7 +1,7 @@
 // What it takes to start a process: from a command line, or as a running process was started.
 
-#ifndef LOCKSTEP_SIM_SHELL_PROCESS_IMAGE_H_
-#define LOCKSTEP_SIM_SHELL_PROCESS_IMAGE_H_
+#ifndef LOCKSTEP_SIM_SHELL_OS_PROCESS_IMAGE_H_
+#define LOCKSTEP_SIM_SHELL_OS_PROCESS_IMAGE_H_
 
 #include <sys/types.h>
 
@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/shell/descriptor.h"
+#include "sim/shell/os/descriptor.h"
 
 namespace lockstep::sim {
 
@@ -35,4 +35,4 @@ std::vector<char*> ArgumentVector(const std::vector<std::string>& words);
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_SHELL_PROCESS_IMAGE_H_
+#endif  // LOCKSTEP_SIM_SHELL_OS_PROCESS_IMAGE_H_

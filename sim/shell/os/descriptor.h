@@ -1,7 +1,7 @@
 // Ownership of a file descriptor, and errors of system calls as exceptions.
 
-#ifndef LOCKSTEP_SIM_SHELL_DESCRIPTOR_H_
-#define LOCKSTEP_SIM_SHELL_DESCRIPTOR_H_
+#ifndef LOCKSTEP_SIM_SHELL_OS_DESCRIPTOR_H_
+#define LOCKSTEP_SIM_SHELL_OS_DESCRIPTOR_H_
 
 #include <unistd.h>
 
@@ -42,4 +42,4 @@ class Descriptor {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_SHELL_DESCRIPTOR_H_
+#endif  // LOCKSTEP_SIM_SHELL_OS_DESCRIPTOR_H_

@@ -1,4 +1,4 @@
-#include "sim/shell/process_image.h"
+#include "sim/shell/os/process_image.h"
 
 #include <fcntl.h>
 #include <spawn.h>
