@@ -121,7 +121,7 @@ def socket_timeouts():
     assert listener.getsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, 16) == struct.pack('qq', 25, 0)
     with socket.create_connection(listener.getsockname()):
         accepted = listener.accept()[0]
-        assert 0 < accepted.send(bytes(64 << 20)) < 64 << 20
+        assert 0 < accepted.send(bytes(256 << 20)) < 256 << 20
         for wait in listener.accept, lambda: accepted.recv(1), lambda: accepted.recv(1):
             with contextlib.suppress(BlockingIOError):
                 wait()
