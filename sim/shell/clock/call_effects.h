@@ -24,7 +24,7 @@ class CallEffects {
   void Leave(const TracedThread& thread, std::int64_t result);
 
  private:
-  // Whether nobody can be waiting for this file to be opened or closed.
+  // Whether no thread can be waiting for this file to be opened or closed.
   bool IsUnwatched(const struct stat& file) const;
 
   Quiescence& quiescence_;

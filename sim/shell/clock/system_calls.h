@@ -27,7 +27,7 @@ struct CallTraits {
   bool is_quiet() const { return !may_block && wakes == Wakes::kNobody; }
 };
 
-// Does not consider the arguments, so a futex wakes nobody here.
+// Does not consider the arguments, so a futex wakes no thread here.
 CallTraits TraitsOf(long number);
 std::string NameOfCall(long number);
 

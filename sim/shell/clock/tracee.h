@@ -32,7 +32,7 @@ class Tracee {
   std::string Name() const;
   // The state as in proc(5), such as 'S' for a sleeping thread. 'X' if the thread is gone.
   char State() const;
-  // Unlike State(), this tells a thread that sleeps from one that was preempted just before. It may wait.
+  // Unlike State(), this distinguishes a sleeping thread from one that was preempted just before. It may wait.
   bool HasLeftRunQueue() const;
   Duration ProcessorTime() const;
   uid_t User() const;
