@@ -106,6 +106,14 @@ void ReportDeadlock(const std::string& waits, LiveResult* result) {
   }
 }
 
+void ReportAbsentServer(const std::string& address, LiveResult* result) {
+  if (std::optional<Failure>& failure = result->run.failure;
+      failure && failure->property == kProgramFailed) {
+    failure->text.insert(std::min(failure->text.find('\n'), failure->text.size()),
+                         "; the exact clock's private network has no server at " + address);
+  }
+}
+
 // Sets `*calls` if the command line has --double-check.
 LiveResult RunInTracedProcess(const Plan& plan, const ClockedRun& run, std::string* calls) {
   const MemoryFile channel;  // has the request, and then the response
@@ -134,6 +142,9 @@ LiveResult RunInTracedProcess(const Plan& plan, const ClockedRun& run, std::stri
   LiveResult result = ReadLiveResult(channel.Read());
   if (!traced.deadlock.empty()) {
     ReportDeadlock(traced.deadlock, &result);
+  }
+  if (!traced.absent_server.empty()) {
+    ReportAbsentServer(traced.absent_server, &result);
   }
   *calls = std::move(traced.calls);
   return result;

@@ -9,10 +9,12 @@ tracer_src = files('clock/unsupported.cc')
 tracer_deps = [absl_dep]
 if host_machine.cpu_family() == 'x86_64'
   tracer_src += files(
-    'clock/call_effects.cc', 'clock/call_log.cc', 'clock/isolation.cc', 'clock/quiescence.cc',
-    'clock/root_process.cc', 'clock/schedule.cc', 'clock/shared_clock.cc', 'clock/sockets.cc',
-    'clock/stalls.cc', 'clock/system_calls.cc', 'clock/timed_wait.cc', 'clock/timers.cc', 'clock/tracee.cc',
-    'clock/tracer.cc', 'clock/virtual_machine.cc', 'clock/virtual_time.cc')
+    'clock/call_effects.cc', 'clock/call_log.cc', 'clock/interceptor.cc', 'clock/isolation.cc',
+    'clock/outside_peers.cc', 'clock/quiescence.cc', 'clock/root_process.cc', 'clock/schedule.cc',
+    'clock/shared_clock.cc', 'clock/socket_address.cc', 'clock/sockets.cc', 'clock/stalls.cc',
+    'clock/system_calls.cc', 'clock/thread_table.cc', 'clock/timed_wait.cc', 'clock/timekeeper.cc',
+    'clock/timers.cc', 'clock/tracee.cc', 'clock/tracer.cc', 'clock/tracer_signals.cc',
+    'clock/virtual_machine.cc', 'clock/virtual_time.cc')
   tracer_deps += dependency('libseccomp')
 endif
 tracer_lib = static_library('sim_tracer', tracer_src, dependencies : tracer_deps,

@@ -32,6 +32,12 @@ bool LocksOrWatchesFile(const SystemCall& call) {
           call.IntAt(1) != F_DUPFD_CLOEXEC);
 }
 
+bool MaySendPackets(const TracedThread& thread, std::int64_t result) {
+  constexpr std::int64_t kBytesThatOpenWindow = 4096;
+  return thread.socket != 0 ? !thread.traits.reads || result >= kBytesThatOpenWindow
+                            : thread.call.number() == SYS_shutdown;
+}
+
 }  // namespace
 
 bool CallEffects::IsUnwatched(const struct stat& file) const {
@@ -87,13 +93,9 @@ void CallEffects::Leave(const TracedThread& thread, std::int64_t result) {
   if (!has_no_effect) {
     quiescence_.MayWake(thread.traits.wakes);
   }
-}
-
-bool MaySendPackets(const TracedThread& thread, std::int64_t result) {
-  constexpr std::int64_t kBytesThatOpenWindow = 4096;
-  return thread.socket != 0
-             ? !thread.traits.reads || result >= kBytesThatOpenWindow
-             : thread.call.number() == SYS_shutdown || thread.traits.wakes == Wakes::kAnybody;
+  if (MaySendPackets(thread, result)) {
+    quiescence_.MaySendPackets();
+  }
 }
 
 }  // namespace lockstep::sim

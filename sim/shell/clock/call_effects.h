@@ -32,8 +32,6 @@ class CallEffects {
   bool has_locks_or_watches_ = false;  // of files, ever
 };
 
-bool MaySendPackets(const TracedThread& thread, std::int64_t result);
-
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_SHELL_CLOCK_CALL_EFFECTS_H_

@@ -8,10 +8,13 @@
 
 #include <filesystem>
 #include <fstream>
+#include <random>
 #include <regex>
 #include <set>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "sim/shell/os/private_network.h"
 
 namespace lockstep::sim {
@@ -37,6 +40,28 @@ void Mount(const std::string& source, const std::string& target, const char* typ
            unsigned long flags) {
   if (mount(source.c_str(), target.c_str(), type, flags, nullptr) != 0) {
     throw std::system_error(errno, std::generic_category(), "cannot mount " + target);
+  }
+}
+
+void Configure(const fs::path& file, const char* value) {
+  CheckSystemCall(static_cast<bool>(std::ofstream(file) << value << std::flush),
+                  ("cannot write " + file.string()).c_str());
+}
+
+// Leaves out sockets and pipes. Replaces each file in one step, since a parallel run may copy it too.
+void CopyTree(const fs::path& from, const fs::path& to) {
+  const fs::file_status status = fs::symlink_status(from);
+  if (fs::is_directory(status)) {
+    fs::create_directory(to);
+    for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
+      CopyTree(entry.path(), to / entry.path().filename());
+    }
+    fs::permissions(to, status.permissions() | fs::perms::owner_all);
+  } else if (fs::is_regular_file(status) || fs::is_symlink(status)) {
+    const fs::path draft = to.parent_path() / absl::StrCat(".lockstep-", std::random_device()());
+    const absl::Cleanup remove = [&draft] { unlink(draft.c_str()); };
+    fs::copy(from, draft, fs::copy_options::copy_symlinks);
+    fs::rename(draft, to);
   }
 }
 
@@ -96,7 +121,7 @@ Descriptor TakeProcessor() {
 void EnterNamespaces() {
   EnterPrivateNetwork();
   for (const auto& [name, value] : kTcpSettings) {
-    std::ofstream(fs::path("/proc/sys/net/ipv4") / name) << value;
+    Configure(fs::path("/proc/sys/net/ipv4") / name, value);
   }
   CheckSystemCall(unshare(CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC) == 0,
                   "cannot create a PID namespace");
@@ -111,8 +136,10 @@ PrivateFiles::PrivateFiles(const std::vector<std::string>& words) {
       Mount("tmpfs", hidden, "tmpfs", 0);
     }
   }
-  for (const char* const list : {"online", "possible", "present"}) {
-    std::ofstream(fs::path("/sys/devices/system/cpu") / list) << "0\n";
+  if (const fs::path processors = "/sys/devices/system/cpu"; fs::is_directory(processors)) {
+    for (const char* const list : {"online", "possible", "present"}) {
+      Configure(processors / list, "0\n");
+    }
   }
   if (fs::current_path() != "/tmp") {
     MountTmp(words);
@@ -141,11 +168,17 @@ void PrivateFiles::MountTmp(const std::vector<std::string>& words) {
 }
 
 void PrivateFiles::KeepNewEntries() const {
-  using Copy = fs::copy_options;
+  std::vector<std::string> errors;
   for (const std::string& name : absent_) {
-    std::error_code ignored;  // it may be absent or a socket, or a parallel run may copy it too
-    fs::copy("/tmp/" + name, SharedPath(name),
-             Copy::recursive | Copy::overwrite_existing | Copy::copy_symlinks, ignored);
+    try {
+      CopyTree("/tmp/" + name, SharedPath(name));
+    } catch (const fs::filesystem_error& error) {
+      errors.push_back(absl::StrCat("/tmp/", name, " (", error.code().message(), ")"));
+    }
+  }
+  if (!errors.empty()) {
+    throw std::runtime_error("cannot copy the command's output from its private /tmp to " +
+                             absl::StrJoin(errors, ", "));
   }
 }
 

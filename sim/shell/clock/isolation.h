@@ -24,7 +24,7 @@ class PrivateFiles {
  public:
   explicit PrivateFiles(const std::vector<std::string>& words);
 
-  // Copies the named entries that have been created since to the machine's /tmp.
+  // Copies the named entries that have been created since to the machine's /tmp. Throws std::runtime_error.
   void KeepNewEntries() const;
 
  private:

@@ -22,7 +22,7 @@ std::int64_t ContextSwitches() {
   return usage.ru_nvcsw + usage.ru_nivcsw;
 }
 
-// The vDSO would read the time-stamp counter (ForbidTimeStampCounter()).
+// The vDSO would read the time-stamp counter (tracer_signals.cc).
 Duration RealTime() {
   timespec now{};
   syscall(SYS_clock_gettime, CLOCK_MONOTONIC, &now);
@@ -56,6 +56,7 @@ void Quiescence::MayWake(Wakes wakes) {
   if (wakes == Wakes::kNobody) {
     return;
   }
+  has_sent_packets_ |= wakes == Wakes::kAnybody;
   for (TracedThread& thread : threads_) {
     const long call = thread.call.number();
     if (wakes == Wakes::kAnybody ||
@@ -109,6 +110,9 @@ void Quiescence::LetOthersRun() {
 }
 
 bool Quiescence::Holds(const std::function<bool()>& handle_event) {
+  if (std::exchange(has_sent_packets_, false)) {
+    deliver_packets_();
+  }
   if (!has_unsure_) {
     return true;
   }

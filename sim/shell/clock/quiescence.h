@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <utility>
 
 #include "sim/shell/clock/system_calls.h"
 #include "sim/shell/clock/thread.h"
@@ -15,13 +16,16 @@ namespace lockstep::sim {
 // REQUIRES: the tracer and all threads run on one processor, and the tracer blocks SIGCHLD.
 class Quiescence {
  public:
-  explicit Quiescence(TracedThreads& threads) : threads_(threads) {}
+  // `deliver_packets` returns once all packets that have been sent have arrived.
+  Quiescence(TracedThreads& threads, std::function<void()> deliver_packets)
+      : threads_(threads), deliver_packets_(std::move(deliver_packets)) {}
 
   // These record that threads may have been woken.
   void MayWake(Wakes wakes);
   void MayWake(TracedThread& thread);
   // For a call of futex() that does not wait. Returns whether it may wake a thread.
   bool MayWakeFutex(const SystemCall& call);
+  void MaySendPackets() { has_sent_packets_ = true; }
 
   // Records that a thread has been resumed or woken, so that Holds() lets it run first.
   void ExpectActivity() { expects_activity_ = true; }
@@ -34,6 +38,8 @@ class Quiescence {
   void LetOthersRun();
 
   TracedThreads& threads_;
+  const std::function<void()> deliver_packets_;
+  bool has_sent_packets_ = false;
   bool has_unsure_ = false;
   bool expects_activity_ = false;
   int attempts_ = 0;  // since the last event

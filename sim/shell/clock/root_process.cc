@@ -45,7 +45,7 @@ void ArrangeDescriptors(const TraceOptions& options) {
       unsetenv("TMPDIR");
     }
     const std::vector<char*> arguments = ArgumentVector(options.program);
-    InstallFilter();
+    InstallFilter(options.schedule.has_value());
     CheckSystemCall(prctl(PR_SET_TSC, PR_TSC_SIGSEGV) == 0, "prctl");
     execv(arguments[0], arguments.data());
     _exit(errno);

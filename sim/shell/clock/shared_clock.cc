@@ -184,8 +184,9 @@ struct SharedClock::Data {
 SharedClock::SharedClock(Duration date) : segment_(shmget(IPC_PRIVATE, kClockPageBytes, 0600)) {
   CheckSystemCall(segment_ >= 0, "shmget");
   void* const memory = shmat(segment_, nullptr, 0);
-  shmctl(segment_, IPC_RMID, nullptr);  // takes effect when the last process has exited
-  CheckSystemCall(memory != reinterpret_cast<void*>(-1), "shmat");
+  // The removal takes effect when the last process has exited.
+  CheckSystemCall(shmctl(segment_, IPC_RMID, nullptr) == 0 && memory != reinterpret_cast<void*>(-1),
+                  "cannot share the clock");
   if (getauxval(AT_SYSINFO_EHDR) == 0) {
     throw std::runtime_error("this system has no vDSO");
   }
@@ -202,9 +203,13 @@ int SharedClock::TryToInstall(const Tracee& tracee) const {
   }
   // The command may have changed to another user. The segment's creator keeps its rights.
   shmid_ds segment{};
-  shmctl(segment_, IPC_STAT, &segment);
+  if (shmctl(segment_, IPC_STAT, &segment) != 0) {
+    return errno;
+  }
   segment.shm_perm.uid = tracee.User();
-  shmctl(segment_, IPC_SET, &segment);
+  if (shmctl(segment_, IPC_SET, &segment) != 0) {
+    return errno;
+  }
   const Word instruction = base + vdso.syscall_instruction;
   const std::int64_t code = tracee.Inject(
       instruction, SYS_mmap,

@@ -1,4 +1,4 @@
-// Keeps the sockets of traced processes independent of real time, and refuses peers outside the tree.
+// Keeps the sockets of traced processes independent of real time.
 
 #ifndef LOCKSTEP_SIM_SHELL_CLOCK_SOCKETS_H_
 #define LOCKSTEP_SIM_SHELL_CLOCK_SOCKETS_H_
@@ -6,13 +6,12 @@
 #include <sys/socket.h>
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "core/types.h"
+#include "sim/shell/clock/socket_address.h"
 #include "sim/shell/clock/tracee.h"
 #include "sim/shell/os/descriptor.h"
 
@@ -21,11 +20,10 @@ namespace lockstep::sim {
 class Sockets {
  public:
   // With `chooses_ports`, sockets get consecutive ports instead of random ones. Throws std::system_error.
-  Sockets(bool chooses_ports, std::function<bool(pid_t)> is_traced);
+  explicit Sockets(bool chooses_ports);
 
-  // These two throw std::runtime_error if the thread would wait for a peer outside the tree. `inode` is that of the
-  // socket which the call reads or writes, or 0.
-  Answer Enter(const Tracee& tracee, const SystemCall& call, ino_t inode);
+  Answer Enter(const Tracee& tracee, const SystemCall& call);
+  // `inode` is that of the socket which the call reads or writes, or 0.
   void Leave(const Tracee& tracee, const SystemCall& call, ino_t inode, std::int64_t result);
 
   // Returns the socket's SO_RCVTIMEO or SO_SNDTIMEO, or 0.
@@ -36,17 +34,12 @@ class Sockets {
 
  private:
   Answer SetOption(const Tracee& tracee, const SystemCall& call);
-  Answer Connect(const Tracee& tracee, const SystemCall& call, ino_t inode);
-  void CheckPeer(const Tracee& tracee, const SystemCall& call) const;
   // Binds the socket if it has no port yet. Returns whether it did.
-  bool ChoosePort(const Descriptor& socket, sockaddr_storage address);
+  bool ChoosePort(const Descriptor& socket, const SocketAddress& address);
 
   const bool chooses_ports_;
-  const std::function<bool(pid_t)> is_traced_;
   Descriptor echo_;  // is connected to itself
   std::uint16_t next_port_;
-  std::set<std::uint16_t> own_ports_;
-  std::set<ino_t> resolvers_;                           // connected to a name server outside
   std::map<std::pair<ino_t, int>, Duration> timeouts_;  // by socket and option
 };
 

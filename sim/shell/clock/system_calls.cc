@@ -3,6 +3,7 @@
 #include <seccomp.h>
 #include <sys/syscall.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <memory>
 
@@ -18,6 +19,12 @@ constexpr int kUntracedCalls[] = {
     SYS_set_robust_list, SYS_getpid, SYS_gettid, SYS_getppid, SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid,
     SYS_getpgrp, SYS_getcwd, SYS_prlimit64, SYS_getrlimit, SYS_lseek, SYS_getsockname, SYS_getpeername, SYS_socket,
     SYS_socketpair, SYS_pipe, SYS_pipe2, SYS_dup, SYS_epoll_create, SYS_epoll_create1, SYS_fadvise64};
+
+// These only ask. With a schedule they are traced, since a thread that polls a file must be preempted.
+constexpr int kQueries[] = {
+    SYS_stat, SYS_lstat, SYS_fstat, SYS_newfstatat, SYS_statx, SYS_statfs, SYS_fstatfs, SYS_access, SYS_faccessat,
+    SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getdents64, SYS_uname, SYS_clock_getres, SYS_getrusage, SYS_times,
+    SYS_getrandom, SYS_sysinfo};
 
 // With these, threads could wait where the tracer cannot see it. Programs do without them, as on older kernels.
 constexpr int kFutexWake = 454;
@@ -37,10 +44,7 @@ void CheckSeccomp(int result) {
 CallTraits TraitsOf(long number) {
   // clang-format off
   switch (number) {
-    case SYS_stat: case SYS_lstat: case SYS_fstat: case SYS_newfstatat: case SYS_statx: case SYS_statfs:
-    case SYS_fstatfs: case SYS_access: case SYS_faccessat: case SYS_faccessat2: case SYS_readlink: case SYS_readlinkat:
-    case SYS_getdents64: case SYS_uname: case SYS_getsockopt: case SYS_rt_sigreturn: case SYS_clock_gettime:
-    case SYS_clock_getres: case SYS_getrusage: case SYS_times: case SYS_getrandom: case SYS_sysinfo:
+    case SYS_getsockopt: case SYS_rt_sigreturn: case SYS_clock_gettime:
       return {.may_block = false, .wakes = Wakes::kNobody};
     case SYS_futex: case SYS_nanosleep: case SYS_clock_nanosleep: case SYS_pause: case SYS_rt_sigsuspend:
     case SYS_rt_sigtimedwait: case SYS_epoll_wait: case SYS_epoll_pwait: case SYS_epoll_pwait2: case SYS_poll:
@@ -60,7 +64,8 @@ CallTraits TraitsOf(long number) {
     case SYS_unlink: case SYS_unlinkat: case SYS_rename: case SYS_renameat: case SYS_mkdir: case SYS_mkdirat:
       return {.may_block = false, .wakes = Wakes::kDescriptorWaits};
     default:
-      return {};
+      return std::ranges::count(kQueries, number) != 0 ? CallTraits{.may_block = false, .wakes = Wakes::kNobody}
+                                                       : CallTraits();
   }
   // clang-format on
 }
@@ -71,7 +76,7 @@ std::string NameOfCall(long number) {
   return name != nullptr ? std::string(name.get()) : absl::StrCat("system call ", number);
 }
 
-void InstallFilter() {
+void InstallFilter(bool has_schedule) {
   const std::unique_ptr<void, void (*)(scmp_filter_ctx)> filter(seccomp_init(SCMP_ACT_TRACE(0)),
                                                                 seccomp_release);
   CheckSeccomp(filter != nullptr ? 0 : -EINVAL);
@@ -80,6 +85,11 @@ void InstallFilter() {
   CheckSeccomp(seccomp_attr_set(filter.get(), SCMP_FLTATR_CTL_SSB, 1));
   for (const int call : kUntracedCalls) {
     CheckSeccomp(seccomp_rule_add(filter.get(), SCMP_ACT_ALLOW, call, 0));
+  }
+  if (!has_schedule) {
+    for (const int call : kQueries) {
+      CheckSeccomp(seccomp_rule_add(filter.get(), SCMP_ACT_ALLOW, call, 0));
+    }
   }
   for (const int call : kMissingCalls) {
     CheckSeccomp(seccomp_rule_add(filter.get(), SCMP_ACT_ERRNO(ENOSYS), call, 0));

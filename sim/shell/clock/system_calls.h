@@ -33,7 +33,7 @@ std::string NameOfCall(long number);
 
 // Makes this process and its descendants stop at all calls, except those that neither wait, wake a thread, nor depend on
 // time. Throws std::system_error. REQUIRES: it is traced with PTRACE_O_TRACESECCOMP.
-void InstallFilter();
+void InstallFilter(bool has_schedule);
 
 }  // namespace lockstep::sim
 

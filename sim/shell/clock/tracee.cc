@@ -2,7 +2,6 @@
 
 #include <elf.h>
 #include <fcntl.h>
-#include <sys/ptrace.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/wait.h>
@@ -16,12 +15,24 @@
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::sim {
+namespace {
+
+Descriptor OpenUnlessGone(const std::string& path, int flags) {
+  Descriptor file(open(path.c_str(), flags | O_CLOEXEC));
+  CheckSystemCall(file.is_open() || errno == ENOENT || errno == ESRCH,
+                  "cannot read the state of a thread");
+  return file;
+}
+
+Word AddressOf(const void* object) { return reinterpret_cast<Word>(object); }
+
+}  // namespace
 
 Tracee::Tracee(pid_t id, pid_t process)
-    : id_(id), process_(process), stat_(open(Path("stat").c_str(), O_RDONLY | O_CLOEXEC)) {
-  CheckSystemCall(stat_.is_open() || errno == ENOENT || errno == ESRCH,
-                  "cannot read the state of a thread");
-}
+    : id_(id),
+      process_(process),
+      stat_(OpenUnlessGone(Path("stat"), O_RDONLY)),
+      descriptors_(OpenUnlessGone(Path("fd"), O_PATH)) {}
 
 std::string Tracee::Path(const std::string& name) const {
   return absl::StrCat("/proc/", process_, "/task/", id_, "/", name);
@@ -68,6 +79,15 @@ uid_t Tracee::User() const {
   return status.st_uid;
 }
 
+void Tracee::Signal(int signal) const {
+  CheckSystemCall(kill(process_, signal) == 0 || errno == ESRCH, "kill");
+}
+
+void Tracee::Request(__ptrace_request request, Word address, Word data) const {
+  CheckSystemCall(syscall(SYS_ptrace, request, id_, address, data) == 0 || errno == ESRCH,
+                  "ptrace");
+}
+
 bool Tracee::ReadBytes(Word address, void* data, std::size_t size) const {
   const iovec here{data, size};
   const iovec there{reinterpret_cast<void*>(address), size};
@@ -92,7 +112,7 @@ Word Tracee::AuxiliaryValue(Word type) const {
 
 struct stat Tracee::StatusOf(int descriptor) const {
   struct stat status {};
-  stat(absl::StrCat("/proc/", id_, "/fd/", descriptor).c_str(), &status);
+  fstatat(descriptors_.get(), absl::StrCat(descriptor).c_str(), &status, 0);
   return status;
 }
 
@@ -110,18 +130,26 @@ Descriptor Tracee::Borrow(int descriptor) const {
   return copy;
 }
 
+pid_t Tracee::EventMessage() const {
+  Word message = 0;
+  Request(PTRACE_GETEVENTMSG, 0, AddressOf(&message));
+  return static_cast<pid_t>(message);
+}
+
 Registers Tracee::GetRegisters() const {
   Registers registers{};
-  ptrace(PTRACE_GETREGS, id_, nullptr, &registers);
+  Request(PTRACE_GETREGS, 0, AddressOf(&registers));
   return registers;
 }
 
 void Tracee::SetRegisters(const Registers& registers) const {
-  ptrace(PTRACE_SETREGS, id_, nullptr, &registers);
+  Request(PTRACE_SETREGS, 0, AddressOf(&registers));
 }
 
 std::int64_t Tracee::CallResult() const {
-  return ptrace(PTRACE_PEEKUSER, id_, offsetof(Registers, rax), nullptr);
+  std::int64_t result = -ESRCH;
+  Request(PTRACE_PEEKUSER, offsetof(Registers, rax), AddressOf(&result));
+  return result;
 }
 
 bool Tracee::Poke(Word address, Word value) const {
@@ -132,8 +160,8 @@ std::int64_t Tracee::Inject(Word address, Word number, const std::array<Word, 6>
   const Registers saved = GetRegisters();
   Word mask = 0;
   const Word all = ~Word{0};
-  ptrace(PTRACE_GETSIGMASK, id_, sizeof(mask), &mask);
-  ptrace(PTRACE_SETSIGMASK, id_, sizeof(all), &all);
+  Request(PTRACE_GETSIGMASK, sizeof(mask), AddressOf(&mask));
+  Request(PTRACE_SETSIGMASK, sizeof(all), AddressOf(&all));
   SystemCall injected(saved);
   for (int i = 0; i < std::ssize(arguments); ++i) {
     injected = injected.With(i, arguments.at(i));
@@ -143,7 +171,7 @@ std::int64_t Tracee::Inject(Word address, Word number, const std::array<Word, 6>
   SetRegisters(call);
   bool must_stop = false;
   for (int stops = 0; stops < 2;) {  // at the beginning of the call, and at its end
-    ptrace(PTRACE_SYSCALL, id_, nullptr, nullptr);
+    Request(PTRACE_SYSCALL);
     siginfo_t stop{};
     while (waitid(P_PID, id_, &stop, WEXITED | WSTOPPED | WNOWAIT | __WALL) != 0 &&
            errno == EINTR) {
@@ -157,9 +185,9 @@ std::int64_t Tracee::Inject(Word address, Word number, const std::array<Word, 6>
   }
   const std::int64_t result = CallResult();
   SetRegisters(saved);
-  ptrace(PTRACE_SETSIGMASK, id_, sizeof(mask), &mask);
+  Request(PTRACE_SETSIGMASK, sizeof(mask), AddressOf(&mask));
   if (must_stop) {
-    kill(process_, SIGSTOP);
+    Signal(SIGSTOP);
   }
   return result;
 }

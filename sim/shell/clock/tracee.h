@@ -1,9 +1,10 @@
 // Access to one traced thread: its registers, memory, descriptors and state. The thread may be killed at any moment, so
-// failures are results, not exceptions.
+// that is a result. Other failures throw std::system_error.
 
 #ifndef LOCKSTEP_SIM_SHELL_CLOCK_TRACEE_H_
 #define LOCKSTEP_SIM_SHELL_CLOCK_TRACEE_H_
 
+#include <sys/ptrace.h>
 #include <sys/stat.h>
 #include <sys/types.h>
 #include <sys/user.h>
@@ -37,6 +38,11 @@ class Tracee {
   Duration ProcessorTime() const;
   uid_t User() const;
 
+  // Sends a signal to its process.
+  void Signal(int signal) const;
+  // Calls ptrace().
+  void Request(__ptrace_request request, Word address = 0, Word data = 0) const;
+
   bool ReadBytes(Word address, void* data, std::size_t size) const;
   bool WriteBytes(Word address, const void* data, std::size_t size) const;
   template <class Value>
@@ -59,6 +65,8 @@ class Tracee {
 
   // ---- These require that the thread is stopped.
 
+  // Of a clone or an execve(), the ID of the thread that it concerns.
+  pid_t EventMessage() const;
   Registers GetRegisters() const;
   void SetRegisters(const Registers& registers) const;
   std::int64_t CallResult() const;
@@ -74,6 +82,7 @@ class Tracee {
   pid_t id_;
   pid_t process_;
   Descriptor stat_;
+  Descriptor descriptors_;  // their directory in /proc
 };
 
 // A system call, as its thread has made it.

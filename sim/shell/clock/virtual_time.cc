@@ -29,7 +29,8 @@ TraceResult InChildProcess(const TraceOptions& options, const std::function<Trac
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     try {
       const TraceResult result = work();
-      memory.Write(absl::StrCat(result.status, " ", result.deadlock, "\n", result.calls));
+      memory.Write(absl::StrCat(result.status, " ", result.deadlock, "\n", result.absent_server,
+                                "\n", result.calls));
       _exit(0);
     } catch (const std::exception& error) {
       memory.Write(error.what());
@@ -54,6 +55,7 @@ TraceResult InChildProcess(const TraceOptions& options, const std::function<Trac
   }
   (in >> result.status).ignore();
   std::getline(in, result.deadlock);
+  std::getline(in, result.absent_server);
   std::getline(in, result.calls, '\0');
   return result;
 }

@@ -29,9 +29,10 @@ inline constexpr int kTraceChannel = 3;
 
 struct TraceResult {
   int status = 0;  // of the root, as from waitpid()
-  std::string
-      deadlock;       // if the command was killed because nothing could wake it: what it waited for
-  std::string calls;  // see call_log.h
+  // If the command was killed because nothing could wake it: what it waited for.
+  std::string deadlock;
+  std::string absent_server;  // see outside_peers.h
+  std::string calls;          // see call_log.h
 };
 
 // Returns when the root has ended, and kills the rest of the tree. Throws std::runtime_error with the cause if the tree

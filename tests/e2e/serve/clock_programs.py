@@ -231,6 +231,31 @@ def query_dns():
         client.send(b'')
 
 
+def send_datagram(how, host, port):
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        if how == 'send':
+            client.connect((host, int(port)))
+            client.send(b'x')
+        elif how == 'sendto':
+            client.sendto(b'x', (host, int(port)))
+        else:
+            client.sendmsg([b'x'], [], 0, (host, int(port)))
+
+
+def exchange_datagrams():
+    with socket.socket(type=socket.SOCK_DGRAM) as server, socket.socket(type=socket.SOCK_DGRAM) as client:
+        server.bind(('127.0.0.1', 0))
+        client.sendto(b'request', server.getsockname())
+        server.sendto(b'response', server.recvfrom(100)[1])
+        assert client.recv(100) == b'response'
+
+
+def poll_file():
+    subprocess.Popen(['sh', '-c', 'sleep 0.2; touch done'])
+    while not os.path.exists('done'):
+        pass
+
+
 def noise():
     """Prints what differs between ordinary runs."""
     def work(name):

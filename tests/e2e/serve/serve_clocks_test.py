@@ -164,10 +164,37 @@ def test_server_outside_is_refused(sim, virtual_clock):
         'serve', '--clock', 'virtual', '--', *PROGRAM, 'connect', '127.0.0.1', port, code=1).stderr
 
 
+@pytest.mark.parametrize('how', ['send', 'sendto', 'sendmsg'])
+def test_datagram_to_a_server_outside_is_refused(sim, virtual_clock, how):
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(('127.0.0.1', 0))
+        port = server.getsockname()[1]
+        command = 'serve', '--clock', 'virtual', '--', *PROGRAM, 'send_datagram', how, '127.0.0.1', port
+        assert f'sends a datagram to port {port} of 127.0.0.1, which is outside' in sim(*command, code=2).stderr
+    sim(*command)
+
+
+def test_datagrams_within_the_command_arrive(timed):
+    timed('--', *PROGRAM, 'exchange_datagrams')
+
+
+def test_failure_names_a_server_that_the_private_network_lacks(sim, exact_clock):
+    serve = 'serve', '--clock', 'exact', '--'
+    assert 'no server at port 5432 of 127.0.0.1' in sim(*serve, *PROGRAM, 'connect', '127.0.0.1', 5432, code=1).stderr
+    assert 'no server' not in sim(*serve, 'sh', '-c', '"$@"; true', 'sh', *PROGRAM, 'connect', '127.0.0.1', 5432).stderr
+    assert 'no server' not in sim(*serve, 'false', code=1).stderr
+
+
+def test_loop_that_polls_a_file_lets_others_run(timed):
+    timed('--', *PROGRAM, 'poll_file')
+
+
 def test_other_hosts_are_refused(sim, exact_clock):
     """The exact clock's network has no route to either."""
     assert 'connects to port 80 of 198.51.100.1' in sim(
         'serve', '--clock', 'exact', '--', *PROGRAM, 'connect', '198.51.100.1', 80, code=2).stderr
+    assert 'sends a datagram to port 123 of 198.51.100.1' in sim(
+        'serve', '--clock', 'exact', '--', *PROGRAM, 'send_datagram', 'sendto', '198.51.100.1', 123, code=2).stderr
     result = sim('serve', '--clock', 'exact', '--', *PROGRAM, 'query_dns', code=2)
     assert result.stdout == 'connected\n' and 'at a DNS server' in result.stderr
 

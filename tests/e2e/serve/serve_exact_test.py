@@ -2,6 +2,7 @@
 
 import os
 import re
+import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -76,3 +77,23 @@ def test_tmp_has_only_what_the_command_names(simulator):
         assert os.listdir(other) == ['report']
         assert 'No such file' in run(simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c',
                                      f'cd /tmp; ls {Path(other).name}', code=2).stderr
+
+
+def test_output_in_tmp_is_kept_beside_a_pipe(simulator):
+    with tempfile.TemporaryDirectory(dir='/tmp') as name:
+        os.rmdir(name)
+        script = f'mkdir {name}; cd {name}; echo a >a; mkfifo m; ln -s a link; echo z >z'
+        run(simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c', script)
+        assert {path.name: path.read_text() for path in Path(name).iterdir()} == {'a': 'a\n', 'link': 'a\n', 'z': 'z\n'}
+
+
+def test_output_that_cannot_be_kept_is_an_error(simulator, tmp_path):
+    with tempfile.TemporaryDirectory(dir='/tmp') as name:
+        os.rmdir(name)
+        script = f'echo report | tee {name}; until test -e blocked; do sleep 0.01; done'
+        with subprocess.Popen([simulator, 'serve', '--clock', 'exact', '--', 'sh', '-c', script], cwd=tmp_path,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as served:
+            assert served.stdout and served.stdout.readline() == 'report\n'
+            os.mkdir(name)
+            (tmp_path / 'blocked').touch()
+            assert f'private /tmp to {name} (Is a directory)' in served.communicate()[1] and served.returncode == 2
