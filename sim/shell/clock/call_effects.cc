@@ -6,6 +6,10 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 
+#include <csignal>
+
+#include "sim/shell/clock/socket_address.h"
+
 namespace lockstep::sim {
 namespace {
 
@@ -95,6 +99,31 @@ void CallEffects::Leave(const TracedThread& thread, std::int64_t result) {
   }
   if (MaySendPackets(thread, result)) {
     quiescence_.MaySendPackets();
+  }
+}
+
+bool MayReadySeveral(const TracedThread& thread, int signal) {
+  if (signal != 0) {
+    return signal != SIGCHLD && signal != SIGURG && thread.tracee.HasDefaultAction(signal);
+  }
+  switch (const SystemCall& call = thread.call; call.number()) {
+    case SYS_exit_group:
+    case SYS_execve:
+    case SYS_execveat:
+    case SYS_close_range:
+    case SYS_sendmmsg:
+      return true;
+    case SYS_close:  // resets the connections that wait to be accepted
+      return thread.socket != 0 &&
+             SocketOption<int>(thread.tracee.Borrow(call.IntAt(0)), SO_ACCEPTCONN) != 0;
+    case SYS_kill:
+    case SYS_tkill:
+    case SYS_pidfd_send_signal:
+      return call.IntAt(1) == SIGKILL;
+    case SYS_tgkill:
+      return call.IntAt(2) == SIGKILL;
+    default:
+      return false;
   }
 }
 

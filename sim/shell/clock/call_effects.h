@@ -32,6 +32,9 @@ class CallEffects {
   bool has_locks_or_watches_ = false;  // of files, ever
 };
 
+// Whether several descriptors may become ready when the thread continues, with its call or with `signal`.
+bool MayReadySeveral(const TracedThread& thread, int signal);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_SHELL_CLOCK_CALL_EFFECTS_H_

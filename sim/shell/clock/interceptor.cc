@@ -7,10 +7,8 @@
 namespace lockstep::sim {
 namespace {
 
-bool IsEpollWait(const SystemCall& call) {
-  return call.number() == SYS_epoll_wait || call.number() == SYS_epoll_pwait ||
-         call.number() == SYS_epoll_pwait2;
-}
+// The result with which the kernel would continue a poll() as another call (ERESTART_RESTARTBLOCK).
+constexpr std::int64_t kContinuesCall = -516;
 
 // Takes the timeout out of the call, if it has one.
 void BeginWait(const Interceptor& interceptor, TracedThread& thread) {
@@ -75,7 +73,7 @@ std::int64_t Interceptor::Leave(TracedThread& thread) const {
         result == kRestartsCall ? std::optional(wait->deadline) : std::nullopt;
   }
   // Unlike another process, a traced one is also interrupted by the signals that it ignores.
-  if (result == -EINTR && IsEpollWait(thread.call)) {
+  if (thread.traits.multiplexes && (result == -EINTR || result == kContinuesCall)) {
     tracee.SetRegisters(thread.call.Returning(kRestartsCall));
   }
   if (std::exchange(thread.has_executed, false)) {

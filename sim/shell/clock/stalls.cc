@@ -1,7 +1,5 @@
 #include "sim/shell/clock/stalls.h"
 
-#include <sys/syscall.h>
-
 #include <algorithm>
 #include <set>
 
@@ -18,12 +16,6 @@ constexpr std::uint64_t kPollsBeforeSpeedUp = 1000;
 constexpr std::uint64_t kPollsPerDoubling = 200;
 constexpr std::uint64_t kPollDoublingsMax = 10;
 constexpr Duration kFirstSlowPoll = Microseconds(100);
-
-bool MayWaitForCluster(const TracedThread& thread) {
-  constexpr long kMultiplexers[] = {SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_poll,
-                                    SYS_ppoll,      SYS_select,      SYS_pselect6};
-  return thread.socket != 0 || std::ranges::count(kMultiplexers, thread.call.number()) != 0;
-}
 
 }  // namespace
 
@@ -70,7 +62,7 @@ Duration MeasureSpinning(TracedThreads& threads, Duration threshold, const Trace
 std::string DescribeDeadlock(const TracedThreads& threads) {
   const auto can_wake = [](const TracedThread& thread) {
     return thread.is_command && (thread.state != TracedThread::State::kInCall || thread.wait ||
-                                 MayWaitForCluster(thread));
+                                 thread.socket != 0 || thread.traits.multiplexes);
   };
   if (std::ranges::any_of(threads, can_wake)) {
     return "";

@@ -47,9 +47,11 @@ CallTraits TraitsOf(long number) {
     case SYS_getsockopt: case SYS_rt_sigreturn: case SYS_clock_gettime:
       return {.may_block = false, .wakes = Wakes::kNobody};
     case SYS_futex: case SYS_nanosleep: case SYS_clock_nanosleep: case SYS_pause: case SYS_rt_sigsuspend:
-    case SYS_rt_sigtimedwait: case SYS_epoll_wait: case SYS_epoll_pwait: case SYS_epoll_pwait2: case SYS_poll:
-    case SYS_ppoll: case SYS_select: case SYS_pselect6: case SYS_clone: case SYS_clone3: case SYS_fork: case SYS_vfork:
+    case SYS_rt_sigtimedwait: case SYS_clone: case SYS_clone3: case SYS_fork: case SYS_vfork:
       return {.wakes = Wakes::kNobody};
+    case SYS_epoll_wait: case SYS_epoll_pwait: case SYS_epoll_pwait2: case SYS_poll: case SYS_ppoll: case SYS_select:
+    case SYS_pselect6:
+      return {.wakes = Wakes::kNobody, .multiplexes = true};
     case SYS_read: case SYS_readv: case SYS_pread64: case SYS_preadv: case SYS_preadv2: case SYS_recvfrom:
     case SYS_recvmsg: case SYS_recvmmsg: case SYS_accept: case SYS_accept4:
       return {.wakes = Wakes::kDescriptorWaits, .reads = true};

@@ -23,6 +23,7 @@ struct CallTraits {
   Wakes wakes = Wakes::kAnybody;
   bool reads = false;  // from the descriptor in argument 0
   bool writes = false;
+  bool multiplexes = false;  // it waits for any of several descriptors
 
   bool is_quiet() const { return !may_block && wakes == Wakes::kNobody; }
 };

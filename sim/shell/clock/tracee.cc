@@ -79,6 +79,17 @@ uid_t Tracee::User() const {
   return status.st_uid;
 }
 
+bool Tracee::HasDefaultAction(int signal) const {
+  std::ifstream status(Path("status"));
+  Word others = 0;
+  for (std::string line; std::getline(status, line);) {
+    if (line.starts_with("SigIgn:") || line.starts_with("SigCgt:")) {
+      others |= std::stoull(line.substr(line.find(':') + 1), nullptr, 16);
+    }
+  }
+  return (others >> (signal - 1) & 1) == 0;
+}
+
 void Tracee::Signal(int signal) const {
   CheckSystemCall(kill(process_, signal) == 0 || errno == ESRCH, "kill");
 }

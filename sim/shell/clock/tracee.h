@@ -37,6 +37,8 @@ class Tracee {
   bool HasLeftRunQueue() const;
   Duration ProcessorTime() const;
   uid_t User() const;
+  // Whether its process neither catches nor ignores `signal`.
+  bool HasDefaultAction(int signal) const;
 
   // Sends a signal to its process.
   void Signal(int signal) const;

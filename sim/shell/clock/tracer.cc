@@ -57,11 +57,7 @@ class Tracer {
       if (threads_.has_busy()) {
         HandleEvent(0);
       } else if (quiescence_.Holds(handle_pending_event)) {
-        AdmitArrivals();
-        if (!timekeeper_.WakeOneThatIsDue() && !ResumeNext() &&
-            (root->state == State::kStopped || !timekeeper_.Jump())) {
-          HandleEvent(0);  // such as SIGCONT after Ctrl-Z
-        }
+        TakeNextStep(/*may_jump=*/root->state != State::kStopped);
       }
     }
     if (!has_started_) {
@@ -75,6 +71,38 @@ class Tracer {
 
  private:
   // ---- Turns
+
+  // REQUIRES: all threads are asleep or stopped.
+  void TakeNextStep(bool may_jump) {
+    if (const std::optional<Waker> waker = std::exchange(waker_, std::nullopt)) {
+      if (TracedThread* const thread = threads_.Find(waker->id)) {
+        quiescence_.MayWake(Wakes::kAnybody);
+        Resume(*thread, waker->signal);
+      }
+      return;
+    }
+    AdmitArrivals();
+    if (!timekeeper_.WakeOneThatIsDue() && !ResumeNext() && !(may_jump && timekeeper_.Jump())) {
+      HandleEvent(0);  // such as SIGCONT after Ctrl-Z
+    }
+  }
+
+  // Continues with a new call, or with a signal. If that makes several descriptors ready, a thread in epoll_wait() would wake at
+  // the first, and see as many as the kernel's scheduler allows. So with a schedule, such threads leave their calls before,
+  // and repeat them in their turn.
+  void Proceed(TracedThread& thread, int signal = 0) {
+    if (!schedule_.has_value() || waker_.has_value() || !MayReadySeveral(thread, signal)) {
+      return Resume(thread, signal);
+    }
+    waker_ = {thread.tracee.id(), signal};
+    threads_.SetState(thread, State::kReady);
+    for (TracedThread& other : threads_.all()) {
+      if (other.state == State::kInCall && other.traits.multiplexes) {
+        threads_.SetState(other, State::kBusy);
+        other.tracee.Request(PTRACE_INTERRUPT);
+      }
+    }
+  }
 
   // Continues from any stop. `signal` is delivered.
   void Resume(TracedThread& thread, int signal = 0) {
@@ -162,7 +190,7 @@ class Tracer {
         if (const Answer answer = interceptor_.Enter(thread)) {
           return EndCall(thread, *answer);
         }
-        return Resume(thread);
+        return Proceed(thread);
       case PTRACE_EVENT_CLONE:
       case PTRACE_EVENT_FORK:
       case PTRACE_EVENT_VFORK:
@@ -186,7 +214,7 @@ class Tracer {
         if (signal == SIGSEGV && machine_.EmulateTimeStampCounter(thread.tracee)) {
           return CountCall(thread, /*has_result=*/false, /*is_quiet=*/true);
         }
-        return Resume(thread, signal);
+        return Proceed(thread, signal);
     }
   }
 
@@ -263,6 +291,11 @@ class Tracer {
                                  .needs_all_results = options_.logs_calls};
 
   std::map<pid_t, int> unannounced_;  // the first stops of new threads
+  struct Waker {
+    pid_t id;
+    int signal;
+  };
+  std::optional<Waker> waker_;  // waits in Proceed()
   bool has_started_ = false;
   TraceResult result_;
 };

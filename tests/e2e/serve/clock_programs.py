@@ -250,6 +250,51 @@ def exchange_datagrams():
         assert client.recv(100) == b'response'
 
 
+def close_many(how):
+    """A child closes 300 pipes in one step. Its parent must see them all at once."""
+    for _ in range(10):
+        pipes = [os.pipe() for _ in range(300)]
+        if (child := os.fork()) == 0:
+            time.sleep(1)
+            {'exit': lambda: os._exit(0), 'exec': lambda: os.execvp('true', ['true']),
+             'term': lambda: signal.raise_signal(signal.SIGTERM),
+             'kill': lambda: os.kill(os.getpid(), signal.SIGKILL)}[how]()
+        with select.epoll() as epoll:
+            for reader, writer in pipes:
+                os.close(writer)
+                epoll.register(reader)
+            assert len(epoll.poll()) == len(pipes)
+        os.waitpid(child, 0)
+        for reader, _ in pipes:
+            os.close(reader)
+
+
+def close_listener():
+    """That resets all connections that wait to be accepted."""
+    for _ in range(10):
+        server = socket.create_server(('127.0.0.1', 0))
+        with select.epoll() as epoll, contextlib.ExitStack() as clients:
+            for _ in range(300):
+                epoll.register(clients.enter_context(socket.create_connection(server.getsockname())), select.EPOLLIN)
+            threading.Timer(1, server.close).start()
+            assert len(epoll.poll()) == 300
+
+
+def poll_after_ignored_signal():
+    """Waits for a lease's expiry, with no timer of its own."""
+    lease = call('lease/grant', TTL=100)['ID']
+    revision = int(call('kv/put', key='k', lease=lease)['header']['revision'])
+    connection = http.client.HTTPConnection(os.environ['ETCDCTL_ENDPOINTS'].split(',')[0])
+    watch = {'create_request': {'key': 'aw==', 'start_revision': revision + 1}}
+    connection.request('POST', '/v3/watch', json.dumps(watch))
+    connection.getresponse().readline()
+    subprocess.Popen(['sleep', '1'])
+    poll = select.poll()
+    poll.register(connection.sock, select.POLLIN)
+    poll.poll()
+    assert get('k') is None
+
+
 def poll_file():
     subprocess.Popen(['sh', '-c', 'sleep 0.2; touch done'])
     while not os.path.exists('done'):

@@ -185,6 +185,10 @@ def test_failure_names_a_server_that_the_private_network_lacks(sim, exact_clock)
     assert 'no server' not in sim(*serve, 'false', code=1).stderr
 
 
+def test_wait_for_the_cluster_is_no_deadlock_after_a_signal(timed):
+    timed('--', *PROGRAM, 'poll_after_ignored_signal')
+
+
 def test_loop_that_polls_a_file_lets_others_run(timed):
     timed('--', *PROGRAM, 'poll_file')
 

@@ -97,3 +97,9 @@ def test_output_that_cannot_be_kept_is_an_error(simulator, tmp_path):
             os.mkdir(name)
             (tmp_path / 'blocked').touch()
             assert f'private /tmp to {name} (Is a directory)' in served.communicate()[1] and served.returncode == 2
+
+
+@pytest.mark.parametrize('program', ['close_many exit', 'close_many exec', 'close_many term', 'close_many kill',
+                                     'close_listener'])
+def test_closing_many_descriptors_is_one_step(sim, program):
+    sim('serve', '--clock', 'exact', '--schedule', 0, '--', *PROGRAM, *program.split())
