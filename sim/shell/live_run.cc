@@ -1,16 +1,13 @@
 #include "sim/shell/live_run.h"
 
 #include <sys/resource.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <csignal>
-#include <cstring>
 #include <memory>
-#include <span>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -18,22 +15,18 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
-#include "core/base/parsing.h"
 #include "server/shell/os/mailbox.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/stopwatch.h"
-#include "sim/plan/format/text.h"
 #include "sim/shell/clock/virtual_time.h"
 #include "sim/shell/command_faults.h"
 #include "sim/shell/control.h"
+#include "sim/shell/control_request.h"
 #include "sim/shell/member_ports.h"
 #include "sim/shell/settler.h"
 #include "sim/shell/starvation_meter.h"
-#include "sim/shell/test_output.h"
 #include "sim/shell/unused_faults.h"
-#include "sim/trace/describe.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {
@@ -45,77 +38,33 @@ constexpr Duration kSleepMax = Milliseconds(100);  // a signal does not end a sl
 constexpr Duration kRunAheadMax = Seconds(1);
 constexpr Duration kRunAheadWhileSettling = Milliseconds(20);
 constexpr Duration kIdleInputInterval = Seconds(1);
-constexpr Duration kAdvanceMax = Seconds(24 * 3600);
 // Ctrl-C at a terminal also reaches the command, which gets this long to clean up.
 constexpr Duration kInterruptGrace = Seconds(5);
-
-server::Address LoopbackAddress(const LiveOptions& options, std::size_t index) {
-  return {"127.0.0.1",
-          static_cast<std::uint16_t>(options.first_port == 0 ? 0 : options.first_port + index)};
-}
 
 std::vector<std::vector<server::Address>> MemberAddresses(const Plan& plan,
                                                           const LiveOptions& options) {
   std::vector<std::vector<server::Address>> addresses;
   for (std::size_t i = 0; i < plan.clocks.size(); ++i) {
-    addresses.push_back(options.addresses.empty() ? std::vector{LoopbackAddress(options, i)}
-                                                  : options.addresses);
+    addresses.push_back(options.addresses.empty()
+                            ? std::vector{LoopbackAddress(options.first_port, i)}
+                            : options.addresses);
   }
   return addresses;
 }
 
-Environment VariablesOf(const std::vector<server::Address>& members, const server::Address& control,
-                        EndpointForm form) {
-  const auto join = [&](const char* scheme) {
-    return absl::StrJoin(members, ",", [scheme](std::string* to, const server::Address& member) {
-      absl::StrAppend(to, scheme, member.ToString());
-    });
-  };
-  return {{"ETCDCTL_ENDPOINTS",
-           form == EndpointForm::kNone
-               ? std::nullopt
-               : std::optional(join(form == EndpointForm::kUrls ? "http://" : ""))},
-          {"LOCKSTEP_ENDPOINTS", join("")},
-          {"LOCKSTEP_SIM_URL", "http://" + control.ToString()}};
-}
-
-Plan WithoutStaleInputs(Plan plan, const LiveOptions& options) {
-  if (options.addresses.empty()) {
-    plan.recording = {.fails_on_hints = plan.recording.fails_on_hints};
-  }
-  return plan;
-}
-
-std::uint64_t LastNumberIn(const Recording& recording) {
-  std::uint64_t last = 0;
-  for (const ProgramInput& input : recording.inputs) {
-    last = std::max({last, input.call, input.connection});
-  }
-  return last;
-}
-
-SimTime CeilToMicroseconds(SimTime time) {
-  return SimTime{} + Microseconds((time.ns + 999) / 1000);
-}
-
-// The thread that calls Run() owns the world.cluster(). The ports' threads reach it only through `tasks_`.
+// The thread that calls Run() owns the world. The ports' threads reach it only through `tasks_`.
 class LiveRun {
  public:
   LiveRun(const Plan& plan, const LiveOptions& options)
       : options_(options),
-        result_{.recorded = WithoutStaleInputs(plan, options)},
-        ports_(MemberAddresses(plan, options), LastNumberIn(result_.recorded.recording),
+        recording_(options.addresses.empty() ? WithoutRecording(plan) : plan, options.on_recorded),
+        ports_(MemberAddresses(plan, options), recording_.LastNumber(),
                {.post = [this](std::function<void()> task) { tasks_.Put(std::move(task)); },
                 .handle = [this](ProgramInput input) { Handle(std::move(input)); }}) {
-    if (inputs().empty()) {
-      for (const server::Address& address : ports_.addresses()) {
-        result_.recorded.recording.ports.push_back(address.port);
-      }
-    } else {
-      inputs().push_back({.at = inputs().back().at, .kind = ProgramInput::Kind::kRestart});
-    }
+    recording_.SetPorts(ports_.addresses());
     if (options.addresses.empty() && !options.environment) {
-      auto listener = server::Listener::Bind(LoopbackAddress(options, plan.clocks.size()));
+      auto listener =
+          server::Listener::Bind(LoopbackAddress(options.first_port, plan.clocks.size()));
       ThrowIfError(listener.status());
       control_listener_ = *std::move(listener);
       environment_ =
@@ -130,12 +79,12 @@ class LiveRun {
   LiveResult Run() {
     // A restore needs a new world, in which the remaining inputs are replayed.
     do {
-      result_.run = RunPlan(result_.recorded, {.drive = [this](World& world) { Drive(world); }});
+      result_.run = RunPlan(recording_.plan(), {.drive = [this](World& world) { Drive(world); }});
     } while (!result_.run.failure && !has_exited_);
     if (!has_exited_) {  // an oracle has ended the run, and a replay must get that far
-      Record({.at = CeilToMicroseconds(SimTime{} + result_.run.simulated),
-              .kind = ProgramInput::Kind::kExit});
+      recording_.Add({.at = SimTime{} + result_.run.simulated, .kind = ProgramInput::Kind::kExit});
     }
+    result_.recorded = recording_.plan();
     WithdrawUnused([this](const std::string& fault) { return LogHasFault(result_.log, fault); },
                    &result_.run);
     if (starvation_ && result_.exit_code != 0) {
@@ -147,7 +96,7 @@ class LiveRun {
   }
 
  private:
-  std::vector<ProgramInput>& inputs() { return result_.recorded.recording.inputs; }
+  const std::vector<ProgramInput>& inputs() const { return recording_.inputs(); }
 
   // Returns at the exit of the command, or at a restore.
   void Drive(World& world) {
@@ -181,7 +130,7 @@ class LiveRun {
       wake_time = has_woken_nobody ? RunAhead() : NextWakeTime();
     }
     if (restore_.has_value()) {
-      DropInputsFor(*std::exchange(restore_, std::nullopt));
+      recording_.RollBack(backup_, *std::exchange(restore_, std::nullopt));
     }
   }
 
@@ -218,7 +167,7 @@ class LiveRun {
 
   void Replay() {
     batch_time_ = {};
-    revisions_.clear();
+    recording_.BeginWorld();
     for (const ProgramInput& input : inputs()) {
       Feed(input);
     }
@@ -230,9 +179,6 @@ class LiveRun {
     while (restarts && world_->cluster().Leader() == NodeId() &&
            world_->now() < inputs().back().at + Seconds(60)) {
       world_->RunUntil(world_->now() + Milliseconds(10));
-    }
-    if (options_.on_recorded != nullptr) {
-      options_.on_recorded(result_.recorded, 0);
     }
   }
 
@@ -251,10 +197,7 @@ class LiveRun {
     } else if (options_.on_ready != nullptr) {
       options_.on_ready();
     } else {
-      for (const auto& [name, value] : environment_) {
-        absl::PrintF("%s", value ? absl::StrCat(name, "=", *value, "\n") : "");
-      }
-      std::fflush(stdout);
+      PrintVariables(environment_);
     }
   }
 
@@ -262,27 +205,19 @@ class LiveRun {
   Revision CommittedRevision() const { return world_->cluster().judge().reference().revision(); }
 
   void Handle(ProgramInput input) {
-    input.at = CeilToMicroseconds(std::max(world_->now(), batch_time_));
+    input.at = std::max(world_->now(), batch_time_);
     if (starvation_ && input.begins_call() && result_.calls == 0) {
       starvation_.emplace();  // a slow start, such as a compilation, fails no test
     }
     result_.calls += input.begins_call() ? 1 : 0;
-    Record(input);
-    Feed(input);
-  }
-
-  void Record(const ProgramInput& input) {
-    inputs().push_back(input);
-    if (options_.on_recorded != nullptr && !has_exited_) {
-      options_.on_recorded(result_.recorded, inputs().size() - 1);
-    }
+    Feed(recording_.Add(std::move(input)));
   }
 
   void Feed(const ProgramInput& input) {
     while (world_->next_event_time() <= input.at) {
       Step();
     }
-    revisions_.push_back(CommittedRevision());
+    recording_.NoteRevision(CommittedRevision());
     world_->cluster().Handle(input);
   }
 
@@ -319,27 +254,6 @@ class LiveRun {
     command_faults_->Begin(fault.fault.kind, fault.number, std::move(processes));
   }
 
-  // Ends the recording at the moment of the backup.
-  void DropInputsFor(const Fault& restore) {
-    std::size_t first = inputs().size() - 1;
-    while (first > 0 && revisions_[first] > backup_ &&
-           inputs()[first - 1].kind != ProgramInput::Kind::kRestore) {
-      --first;
-    }
-    const SimTime at = inputs()[first].at;
-    // The faults of that moment must not return after a later heal or settle.
-    const auto dropped = std::remove_if(inputs().begin() + static_cast<std::ptrdiff_t>(first),
-                                        inputs().end(), [](const ProgramInput& input) {
-                                          return input.kind != ProgramInput::Kind::kHeal &&
-                                                 input.kind != ProgramInput::Kind::kSettle;
-                                        });
-    inputs().erase(dropped, inputs().end());
-    for (ProgramInput& kept : std::span(inputs()).subspan(first)) {
-      kept.at = at;
-    }
-    inputs().push_back({.at = at, .kind = ProgramInput::Kind::kRestore, .fault = restore});
-  }
-
   // Advances the clock, handles the events that are due, and passes their results to the ports. Returns whether that may
   // have woken another thread.
   bool CatchUp(Duration advance = {}) {
@@ -363,38 +277,38 @@ class LiveRun {
   void Control(const std::string& verb, const std::string& argument,
                const ControlPort::Respond& respond) {
     std::string error;
-    if (verb == "heal") {
-      Handle({.kind = ProgramInput::Kind::kHeal});
-    } else if (verb == "inject") {
-      if (const std::optional<Fault> fault = ParseFault(result_.recorded, argument, &error)) {
-        if (fault->node == kCurrentLeader && !fault->request &&
+    const std::optional<ControlRequest> request =
+        ParseControlRequest(recording_.plan(), verb, argument, &error);
+    if (!request.has_value()) {
+      return respond(error);
+    }
+    switch (request->verb) {
+      case ControlRequest::Verb::kSettle:
+        Handle({.kind = ProgramInput::Kind::kSettle});
+        return settler_.Add(world_->now(), request->duration, respond);
+      case ControlRequest::Verb::kAdvance:
+        for (Duration left = request->duration; left.ns > 0 && !MustStop();
+             left = left - Seconds(60)) {
+          CatchUp(std::min(left, Seconds(60)));
+        }
+        CatchUp(kFaultEffectTime);
+        return respond("");
+      case ControlRequest::Verb::kInject:
+        if (request->fault.node == kCurrentLeader && !request->fault.request &&
             world_->cluster().Leader() == NodeId()) {
           return respond("there is no leader at the moment");
         }
-        Handle({.kind = ProgramInput::Kind::kInject, .fault = *fault});
-      }
-    } else if (std::optional<Duration> left = verb == "settle" && argument.empty()
-                                                  ? kDefaultSettleLimit
-                                                  : ParseDuration(argument, Seconds(1));
-               left && left->ns > 0 && *left <= kAdvanceMax) {
-      if (verb == "settle") {
-        Handle({.kind = ProgramInput::Kind::kSettle});
-        return settler_.Add(world_->now(), *left, respond);
-      }
-      for (; left->ns > 0 && !MustStop(); left = *left - Seconds(60)) {
-        CatchUp(std::min(*left, Seconds(60)));
-      }
-    } else {
-      error = "expected a duration such as 61s, of at most 24h, not '" + argument + "'";
+        Handle({.kind = ProgramInput::Kind::kInject, .fault = request->fault});
+        break;
+      case ControlRequest::Verb::kHeal:
+        Handle({.kind = ProgramInput::Kind::kHeal});
+        break;
     }
-    if (verb == "advance") {
-      CatchUp(kFaultEffectTime);
-    } else {  // advancing the clock instead would expire leases before their TTL
-      CatchUp();
-      std::this_thread::sleep_for(std::chrono::nanoseconds(kFaultEffectTime.ns));
-      CatchUp();
-    }
-    respond(error);
+    // Advancing the clock instead would expire leases before their TTL.
+    CatchUp();
+    std::this_thread::sleep_for(std::chrono::nanoseconds(kFaultEffectTime.ns));
+    CatchUp();
+    respond("");
   }
 
   bool MustStop() const {
@@ -406,13 +320,10 @@ class LiveRun {
         (inputs().empty() || MustStop() || batch_time_ > inputs().back().at + kIdleInputInterval)) {
       Handle({.kind = ProgramInput::Kind::kIdle});
     }
-    const std::optional<CommandExit>& exit = exit_;
-    if (exit.has_value() || (!child_ && MustStop())) {
+    if (exit_.has_value() || (!child_ && MustStop())) {
       has_exited_ = true;
-      Handle({.kind = ProgramInput::Kind::kExit,
-              .data = exit ? WithOutput(Conclude(*exit), child_->output(),
-                                        WIFEXITED(exit->status) && !exit->was_stopped)
-                           : ""});
+      recording_.StopReporting();  // a journal has no exit, so that a run can continue it
+      Handle({.kind = ProgramInput::Kind::kExit, .data = exit_ ? Conclude(*exit_) : ""});
     } else if (child_ && MustStop()) {
       const bool has_grace = Interrupted() && (tcgetpgrp(STDIN_FILENO) == getpgrp() ||
                                                tcgetpgrp(STDERR_FILENO) == getpgrp());
@@ -433,26 +344,11 @@ class LiveRun {
     if (!settler_.obstacle().empty()) {
       Log("settle was still waiting, because " + settler_.obstacle());
     }
-    if (exit.exec_error != 0) {
-      result_.exit_code = exit.exec_error == ENOENT ? 127 : 126;
-      return absl::StrCat("cannot run ", Printable(options_.command.front()), ": ",
-                          std::strerror(exit.exec_error));
-    }
-    if (exit.was_stopped && !Interrupted()) {
-      result_.exit_code = kExitTimedOut;
-      return absl::StrFormat("%s after %g s", kTimedOut, InSeconds(*options_.timeout));
-    }
-    // No process of the command is the parent of one that has been restarted, so none can notice its failure.
-    const bool restarted_failed = exit.status == 0 && exit.restarted_status != 0;
-    const int status = restarted_failed ? exit.restarted_status : exit.status;
-    const char* const who =
-        restarted_failed ? "a process that kill-client had restarted" : "the command";
-    if (WIFSIGNALED(status)) {
-      result_.exit_code = 128 + WTERMSIG(status);
-      return absl::StrCat(who, " was ended by a signal: ", strsignal(WTERMSIG(status)));
-    }
-    result_.exit_code = WEXITSTATUS(status);
-    return result_.exit_code == 0 ? "" : absl::StrCat(who, " exited with code ", result_.exit_code);
+    CommandVerdict verdict =
+        VerdictOf(exit, options_.command.front(), Interrupted() ? std::nullopt : options_.timeout,
+                  child_->output());
+    result_.exit_code = verdict.exit_code;
+    return std::move(verdict.failure);
   }
 
   void CopyLog() {
@@ -469,14 +365,14 @@ class LiveRun {
   }
 
   const LiveOptions& options_;
+  LiveRecording recording_;
   LiveResult result_;
   World* world_ = nullptr;
   SimTime origin_;  // the world's time when `pace_` began, plus all advances
   Stopwatch pace_;
   std::optional<Stopwatch> lifetime_;  // since the ports were first open
   SimTime batch_time_;  // inputs that arrive together share a time, so that the members batch them
-  std::vector<Revision> revisions_;  // the committed one at each input
-  std::optional<Fault> restore_;     // it has begun, and returns the cluster to `backup_`
+  std::optional<Fault> restore_;  // it has begun, and returns the cluster to `backup_`
   Revision backup_;
   std::size_t copied_lines_ = 0;
   bool is_ahead_ = false;  // of the clock, so that faults of the shell are deferred

@@ -3,10 +3,8 @@
 #ifndef LOCKSTEP_SIM_SHELL_LIVE_RUN_H_
 #define LOCKSTEP_SIM_SHELL_LIVE_RUN_H_
 
-#include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -15,17 +13,12 @@
 #include "sim/plan/plan.h"
 #include "sim/program/profile.h"
 #include "sim/shell/child.h"
+#include "sim/shell/command_verdict.h"
+#include "sim/shell/endpoints.h"
+#include "sim/shell/live_recording.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {
-
-inline constexpr int kExitTimedOut = 124;  // as in timeout(1)
-
-// The beginning of the failure of such a run.
-inline constexpr char kTimedOut[] = "the command timed out";
-
-// What ETCDCTL_ENDPOINTS holds.
-enum class EndpointForm : std::uint8_t { kHosts, kUrls, kNone };
 
 struct LiveOptions {
   std::vector<std::string> command;  // empty: serves until SIGINT or SIGTERM
@@ -36,8 +29,8 @@ struct LiveOptions {
   CommandOutput output = CommandOutput::kInherited;
   // Sets RunResult::starvation. It makes sense only with the real clock.
   bool measures_starvation = true;
-  // Called for each new input, with the number of inputs that are unchanged; with `addresses`, at least once a second.
-  std::function<void(const Plan& recorded, std::size_t unchanged)> on_recorded = nullptr;
+  // With `addresses`, it is called at least once a second.
+  OnRecorded on_recorded = nullptr;
 
   // ---- For sim/shell/stand_in.h
 

@@ -18,7 +18,7 @@
 
 namespace lockstep::sim {
 
-// Belongs to the thread that owns the world.cluster(). Any function may throw std::runtime_error if a port is unavailable.
+// Belongs to the thread that owns the world. Any function may throw std::runtime_error if a port is unavailable.
 class MemberPorts {
  public:
   // Other threads call the functions. `post` runs a task on the world's thread, and `handle` is called by such a task.

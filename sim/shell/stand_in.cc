@@ -141,8 +141,7 @@ LiveResult StandIn::Run(const Plan& plan, LiveOptions options) const {
     std::error_code ignored;
     fs::remove_all(run, ignored);
   };
-  Plan healthy = plan;
-  healthy.recording = {.fails_on_hints = plan.recording.fails_on_hints};
+  Plan healthy = WithoutRecording(plan);
   ReplaceFile(run / "plan", WritePlan(healthy));
   healthy.faults.clear();
   // A script, since a test may start it with an empty environment.
