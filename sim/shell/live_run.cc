@@ -85,8 +85,7 @@ class LiveRun {
       recording_.Add({.at = SimTime{} + result_.run.simulated, .kind = ProgramInput::Kind::kExit});
     }
     result_.recorded = recording_.plan();
-    WithdrawUnused([this](const std::string& fault) { return LogHasFault(result_.log, fault); },
-                   &result_.run);
+    WithdrawUnused(result_.log, recorded_log_, &result_.run);
     if (starvation_ && result_.exit_code != 0) {
       result_.run.starvation = starvation_->Warning();
     }
@@ -103,6 +102,7 @@ class LiveRun {
     world_ = &world;
     const absl::Cleanup collect = [this] {
       CopyLog();
+      recorded_log_ = world_->cluster().program().log();
       result_.requests = {world_->cluster().program().requests()};
       ports_.Detach();
       if (command_faults_) {
@@ -375,7 +375,8 @@ class LiveRun {
   std::optional<Fault> restore_;  // it has begun, and returns the cluster to `backup_`
   Revision backup_;
   std::size_t copied_lines_ = 0;
-  bool is_ahead_ = false;  // of the clock, so that faults of the shell are deferred
+  std::vector<std::string> recorded_log_;  // of the last world
+  bool is_ahead_ = false;                  // of the clock, so that faults of the shell are deferred
   std::vector<ShellFault> deferred_faults_;
   std::size_t applied_faults_ = 0;
   std::optional<Duration> stop_at_;

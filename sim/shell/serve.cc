@@ -67,9 +67,8 @@ std::vector<Fault> GeneratedFaults(const ServeCommand& command) {
                    : std::vector<Fault>();
 }
 
-// Prints what weakens the verdict. Returns false if one of the user's own faults never began.
-bool PrintWarnings(const RunResult& run, const std::vector<Fault>& generated) {
-  const std::vector<FaultNotice> given = GivenAmong(run.notices.unused, generated);
+// Prints what weakens the verdict.
+void PrintWarnings(const RunResult& run, const std::vector<Fault>& generated) {
   std::vector<std::string> warnings =
       FaultNotices{run.notices.pending, GeneratedAmong(run.notices.unused, generated)}.Warnings();
   if (!run.starvation.empty()) {
@@ -78,10 +77,24 @@ bool PrintWarnings(const RunResult& run, const std::vector<Fault>& generated) {
   for (const std::string& warning : warnings) {
     absl::FPrintF(stderr, "lockstep-sim: warning: %s\n", warning);
   }
-  for (const FaultNotice& notice : given) {
-    absl::FPrintF(stderr, "lockstep-sim: error: %s%s\n", NeverBegan(notice.fault), notice.reason);
+}
+
+void PrintFailure(const Failure& failure) {
+  if (failure.property == kProgramFailed) {
+    absl::FPrintF(stderr, "lockstep-sim: %s\n", failure.text.substr(0, failure.text.find('\n')));
+  } else if (failure.property == kEscape) {
+    absl::FPrintF(stderr, "lockstep-sim: %s\n", failure.text);
+  } else if (failure.property != kProgramHint) {
+    absl::FPrintF(stderr, "lockstep-sim: Lockstep itself broke the property %s: %s\n",
+                  failure.property, failure.text);
   }
-  return given.empty();
+}
+
+// A plan does not say which faults were generated, so its replay fails only if the exit has this verdict.
+void RecordUnusedFault(const FaultNotice& unused, LiveResult* result) {
+  result->recorded.recording.inputs.back().data =
+      "the command passed, but " + NeverBegan(unused.fault) + unused.reason;
+  result->run = RunPlan(result->recorded);
 }
 
 [[noreturn]] void ThrowCannotWrite(const std::string& path) {
@@ -99,20 +112,20 @@ int ServeOrThrow(const ServeCommand& command, const std::string& program) {
   }
   CatchInterrupts();
   std::optional<StandIn> stand_in;
-  const LiveResult result =
+  LiveResult result =
       RunOnClock(plan, {.command = command,
                         .timeout = command.timeout,
                         .schedule = command.schedule.value_or(command.seed.value_or(1)),
                         .stand_in = command.uses_stand_in ? &stand_in.emplace() : nullptr});
-  const bool has_used_faults = PrintWarnings(result.run, generated);
-  const std::optional<Failure>& failure = result.run.failure;
-  if (failure && failure->property == kProgramFailed) {
-    absl::FPrintF(stderr, "lockstep-sim: %s\n", failure->text.substr(0, failure->text.find('\n')));
-  } else if (failure && failure->property == kEscape) {
-    absl::FPrintF(stderr, "lockstep-sim: %s\n", failure->text);
-  } else if (failure && failure->property != kProgramHint) {
-    absl::FPrintF(stderr, "lockstep-sim: Lockstep itself broke the property %s: %s\n",
-                  failure->property, failure->text);
+  PrintWarnings(result.run, generated);
+  const std::vector<FaultNotice> unused = GivenAmong(result.run.notices.unused, generated);
+  for (const FaultNotice& notice : unused) {
+    absl::FPrintF(stderr, "lockstep-sim: error: %s%s\n", NeverBegan(notice.fault), notice.reason);
+  }
+  if (result.run.failure.has_value()) {
+    PrintFailure(*result.run.failure);
+  } else if (!unused.empty() && (command.record || command.html)) {
+    RecordUnusedFault(unused.front(), &result);
   }
   const std::string to_repeat =
       command.record ? program + " run --plan " + ShellQuoted(*command.record) : "";
@@ -126,7 +139,8 @@ int ServeOrThrow(const ServeCommand& command, const std::string& program) {
   if (command.html.has_value()) {
     WriteReportOf(result, *command.html, to_repeat);
   }
-  return result.exit_code == 0 && (failure || !has_used_faults) ? kExitFailure : result.exit_code;
+  return result.exit_code == 0 && (result.run.failure || !unused.empty()) ? kExitFailure
+                                                                          : result.exit_code;
 }
 
 }  // namespace

@@ -99,8 +99,7 @@ LiveResult Merge(const Plan& plan, LiveResult command, const std::set<fs::path>&
   for (const Fault& fault : journals.empty() ? plan.faults : std::vector<Fault>()) {
     command.run.notices.unused.push_back({Describe(fault), "the command started no etcd"});
   }
-  WithdrawUnused([&log](const std::string& fault) { return LogHasFault(log, fault); },
-                 &command.run);
+  WithdrawUnused(log, merged.log, &command.run);
   command.run.faults = faults;
   command.recorded = std::move(merged.recorded);
   command.log = std::move(merged.log);

@@ -1,27 +1,43 @@
 #include "sim/shell/unused_faults.h"
 
 #include <algorithm>
+#include <cstddef>
+#include <map>
 
-#include "absl/strings/match.h"
-#include "absl/strings/str_replace.h"
 #include "sim/faults/faults.h"
 
 namespace lockstep::sim {
+namespace {
 
-void WithdrawUnused(const std::function<bool(const std::string&)>& has_begun, RunResult* run) {
-  std::erase_if(run->notices.unused, [&](const FaultNotice& notice) {
-    const bool is_withdrawn = has_begun(notice.fault);
-    if (is_withdrawn && run->failure.has_value()) {
-      absl::StrReplaceAll({{"\nwarning: " + NeverBegan(notice.fault) + notice.reason, ""}},
-                          &run->failure->text);
-    }
-    return is_withdrawn;
+std::ptrdiff_t BeginningsIn(const std::vector<std::string>& log, const std::string& fault) {
+  return std::ranges::count_if(log, [start = "fault: " + fault](const std::string& line) {
+    return line == start || line.starts_with(start + ", at ");
   });
 }
 
-bool LogHasFault(const std::vector<std::string>& log, const std::string& fault) {
-  return std::ranges::any_of(log, [start = "fault: " + fault](const std::string& line) {
-    return line == start || line.starts_with(start + ", at ");
+// Removes one warning, since a run may have the same fault twice. Returns false if there is none.
+bool RemoveWarning(const std::string& fault, std::string* text) {
+  const std::size_t at = text->find("\nwarning: " + NeverBegan(fault));
+  if (at != std::string::npos) {
+    text->erase(at, text->find('\n', at + 1) - at);
+  }
+  return at != std::string::npos;
+}
+
+}  // namespace
+
+void WithdrawUnused(const std::vector<std::string>& whole_log,
+                    const std::vector<std::string>& recorded_log, RunResult* run) {
+  std::map<std::string, std::ptrdiff_t> withdrawn;
+  std::erase_if(run->notices.unused, [&](const FaultNotice& notice) {
+    if (withdrawn[notice.fault]++ >=
+        BeginningsIn(whole_log, notice.fault) - BeginningsIn(recorded_log, notice.fault)) {
+      return false;
+    }
+    if (run->failure.has_value()) {
+      RemoveWarning(notice.fault, &run->failure->text);
+    }
+    return true;
   });
 }
 
@@ -47,9 +63,9 @@ std::vector<FaultNotice> GivenAmong(std::vector<FaultNotice> unused,
 }
 
 std::vector<Fault> BegunFaults(std::vector<Fault> faults, const Failure& failure) {
-  std::erase_if(faults, [&](const Fault& fault) {
-    return absl::StrContains(failure.text, "\nwarning: " + NeverBegan(Describe(fault)));
-  });
+  std::string text = failure.text;
+  std::erase_if(faults,
+                [&text](const Fault& fault) { return RemoveWarning(Describe(fault), &text); });
   return faults;
 }
 

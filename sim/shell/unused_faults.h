@@ -3,7 +3,6 @@
 #ifndef LOCKSTEP_SIM_SHELL_UNUSED_FAULTS_H_
 #define LOCKSTEP_SIM_SHELL_UNUSED_FAULTS_H_
 
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -12,11 +11,9 @@
 namespace lockstep::sim {
 
 // Withdraws the notices about unused faults that have begun outside the run's recording: before a restore, or in
-// another cluster of the stand-in. `has_begun` takes FaultNotice::fault.
-void WithdrawUnused(const std::function<bool(const std::string&)>& has_begun, RunResult* run);
-
-// Whether Program::log() has a line for the beginning of `fault`.
-bool LogHasFault(const std::vector<std::string>& log, const std::string& fault);
+// another cluster of the stand-in. The logs are those of Program::log(): of the whole run, and of its recording.
+void WithdrawUnused(const std::vector<std::string>& whole_log,
+                    const std::vector<std::string>& recorded_log, RunResult* run);
 
 // Returns those of `unused` that are among `generated`, or with the second function the others: the user's own.
 std::vector<FaultNotice> GeneratedAmong(std::vector<FaultNotice> unused,
