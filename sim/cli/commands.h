@@ -52,6 +52,7 @@ struct ShellCommands {
   void (*control)(const std::string& url, const std::string& verb, const std::string& argument);
   int (*stand_in)(const std::string& directory, const std::vector<std::string>& arguments);
   int (*traced)(const std::vector<std::string>& command);
+  void (*stop_with_stdin)();
 };
 
 // `application` is null for lockstep-sim. `shell` is null in a build without sim/shell.

@@ -3,8 +3,10 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cerrno>
 #include <cstdint>
 #include <cstdio>
+#include <cstdlib>
 #include <iostream>
 #include <optional>
 #include <string>
@@ -58,6 +60,33 @@ CLI::Validator Positive() {
           "POSITIVE"};
 }
 
+// CLI11 would wrap a negative number around, and clamp one that is too large.
+CLI::Validator Seed() {
+  return {[](std::string& text) {
+            errno = 0;
+            static_cast<void>(std::strtoull(text.c_str(), nullptr, 0));
+            return errno == ERANGE || text.find('-') != std::string::npos
+                       ? "expected a number from 0 to 2^64 - 1, not '" + text + "'"
+                       : std::string();
+          },
+          ""};
+}
+
+void AddSeedList(CLI::App* command, HuntOptions& hunt) {
+  const auto set = [&hunt](const std::string& text) {
+    hunt.seed_list = SeedList::Parse(text);
+    if (!hunt.seed_list.has_value()) {
+      throw CLI::ValidationError("--seed-list",
+                                 "expected seeds such as 7 or 1-20,42, not '" + text + "'");
+    }
+    hunt.first_seed = hunt.seed_list->FirstFrom(0).value();
+    hunt.seeds = hunt.seed_list->size();
+  };
+  command->add_option_function<std::string>("--seed-list", set, "The seeds, such as 1-20,42")
+      ->type_name("SEEDS")
+      ->excludes("--seeds", "--start-seed");
+}
+
 // Keeps freed memory for the next run. Otherwise a third of the time goes to the kernel, which reclaims and zeroes the
 // pages of every database that is reopened.
 void KeepFreedMemory() {
@@ -99,14 +128,16 @@ class ServeCommandLine {
                                    "Serve a simulated cluster on loopback ports, to the command "
                                    "after -- or until stopped")) {
     serve_->footer("The exit code is the command's. docs/simulator/serve.md explains the rest.");
-    auto* seed =
-        serve_->add_option("--seed", command_.seed, "Seed from which faults are generated");
+    auto* seed = serve_->add_option("--seed", command_.seed, "Seed from which faults are generated")
+                     ->check(Seed());
     AddSharedFlags(serve_);
     serve_->add_option("--plan", command_.plan_file, "Path to a plan with the settings and faults")
         ->excludes(seed, "--faults", "--prefix", "--nodes", "--outage-max");
-    serve_->add_option("--schedule", command_.schedule,
-                       "Seed of the threads' order and of all randomness, with --clock exact; "
-                       "default: --seed, or 1");
+    serve_
+        ->add_option("--schedule", command_.schedule,
+                     "Seed of the threads' order and of all randomness, with --clock exact; "
+                     "default: --seed, or 1")
+        ->check(Seed());
     serve_->add_flag(
         "--double-check", command_.double_check,
         "Run twice, and fail if the output or the recording differs; needs --clock exact");
@@ -204,6 +235,9 @@ class ServeCommandLine {
     }
     command_.double_check |= hunt.double_check;
     ParseTimes();
+    if (stops_with_stdin_) {
+      shell->stop_with_stdin();
+    }
     return serve_->parsed() ? shell->serve(command_, program)
                             : shell->hunt(command_, hunt, program);
   }
@@ -264,10 +298,14 @@ class ServeCommandLine {
         app->add_option("--timeout", timeout_,
                         "Time after which the command is ended and has failed"),
         app->add_flag("--fail-on-hints", command_.fails_on_hints,
-                      "Fail if the traffic suggests a bug of the program")};
+                      "Fail if the traffic suggests a bug of the program"),
+        app->add_flag("--stop-with-stdin", stops_with_stdin_,
+                      "Stop as on SIGTERM when the pipe on standard input is closed or written to, "
+                      "for example because the caller was killed")};
   }
 
   ServeCommand command_;
+  bool stops_with_stdin_ = false;
   std::string timeout_;
   std::string outage_max_;
   std::string stand_in_directory_;
@@ -300,12 +338,12 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
 
   RunCommand run;
   CLI::App* run_app = app.add_subcommand("run", "Run one seed or plan, and report in detail");
-  auto* seed =
-      run_app->add_option("--seed", run.plan.seed, "Seed from which the plan is generated");
+  auto* seed = run_app->add_option("--seed", run.plan.seed, "Seed from which the plan is generated")
+                   ->check(Seed());
   auto* plan = run_app->add_option("--plan", run.plan.file, "Path to a plan to run");
   seed->excludes(plan);
   constexpr char kRunSeedHelp[] = "Run seed, in place of the plan's seed line";
-  run_app->add_option("--run-seed", run.plan.run_seed, kRunSeedHelp)->needs(plan);
+  run_app->add_option("--run-seed", run.plan.run_seed, kRunSeedHelp)->check(Seed())->needs(plan);
   run_app->add_flag("--trace", run.trace, "Print every event, one per line");
   run_app
       ->add_option("--trace-request", run.trace_request,
@@ -345,12 +383,14 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   CLI::App* hunt_app = app.add_subcommand("hunt", "Run many seeds, until one fails");
   hunt_app->add_option("--seeds", hunt.seeds, "Number of seeds")->check(Positive());
   hunt_app->add_option("--time", hunt_time, "Time limit, such as 90s, 10m or 2h");
-  hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")->capture_default_str();
+  hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")
+      ->check(Seed())
+      ->capture_default_str();
+  AddSeedList(hunt_app, hunt);
   bool has_auto_jobs = true;
   AddJobs(hunt_app, hunt.jobs, &has_auto_jobs,
           "Number of parallel runs; default: auto, which is one per processor or, with a command "
-          "in real time, "
-          "as many as keep the processors busy");
+          "in real time, as many as keep the processors busy");
   hunt_app->add_option("--junit", hunt.junit, "Path to write a summary to, in JUnit's XML");
   hunt_app->add_flag("--double-check", hunt.double_check,
                      "Run each seed twice and compare the traces; a command needs --clock exact");
@@ -379,7 +419,7 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
                    "Git commit; prefer seeds that reach the code changed since then, and list "
                    "changed code that no seed reaches")
       ->type_name("COMMIT")
-      ->excludes("--plan", "--resume");
+      ->excludes("--plan", "--resume", "--seed-list");
   hunt_app->add_flag("--json", hunt.json,
                      "Print the summary as JSON, and all other output to standard error");
   hunt_app->add_flag("--dry-run", hunt_dry_run, "Validate the options and exit");
@@ -388,11 +428,14 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
   std::string shrink_time;
   CLI::App* shrink_app = app.add_subcommand(
       "shrink", "Reduce a failing plan to the smallest one that fails the same way");
-  auto* shrink_seed = shrink_app->add_option("--seed", shrink.plan.seed, "Seed that fails");
+  auto* shrink_seed =
+      shrink_app->add_option("--seed", shrink.plan.seed, "Seed that fails")->check(Seed());
   auto* shrink_plan =
       shrink_app->add_option("--plan", shrink.plan.file, "Path to a plan that fails");
   shrink_seed->excludes(shrink_plan);
-  shrink_app->add_option("--run-seed", shrink.plan.run_seed, kRunSeedHelp)->needs(shrink_plan);
+  shrink_app->add_option("--run-seed", shrink.plan.run_seed, kRunSeedHelp)
+      ->check(Seed())
+      ->needs(shrink_plan);
   shrink_app->add_option("--out", shrink.out_file,
                          "Path to write the shrunk plan to; default: standard output");
   shrink_app->add_option("--time", shrink_time, "Time limit; default: 2m");
@@ -420,7 +463,9 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
       "would generate from the same seed, checks them as `hunt` does, and reports the ratio of\n"
       "simulated time to processor time of one thread, final checks included.\n\n" +
       std::string(kFooter));
-  benchmark_app->add_option("--seed", benchmark.seed, "First seed")->capture_default_str();
+  benchmark_app->add_option("--seed", benchmark.seed, "First seed")
+      ->check(Seed())
+      ->capture_default_str();
   benchmark_app
       ->add_option("--operations-per-second", benchmark.operations_per_second,
                    "Client operations per simulated second")

@@ -260,7 +260,6 @@ class StopAt final : public story::Listener {
   std::uint64_t events_ = 0;
 };
 
-// Throws UsageError if the file cannot be read or parsed.
 // Returns the flags that load `plan` again.
 std::string SourceFlags(const PlanSource& source, const Plan& plan) {
   return (source.file.has_value() ? "--plan " + ShellQuoted(*source.file)

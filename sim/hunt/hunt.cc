@@ -39,7 +39,7 @@ namespace {
 constexpr Duration kSaveEvery = Seconds(2);
 
 // Set by signal handlers, which may do nothing else.
-volatile sig_atomic_t has_interrupt = 0;
+volatile sig_atomic_t interrupt_signal = 0;
 
 std::string ReadFile(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
@@ -142,6 +142,9 @@ class Hunter {
     if (options_.changed_since.has_value()) {
       record_.program += "-changed";  // its seeds have gaps, so no hunt can resume it
     }
+    if (options_.seed_list.has_value()) {
+      record_.program += "-" + std::to_string(FingerprintOf(options_.seed_list->ToString()));
+    }
     record_.program += ParameterFlags(HuntedPlan(options_.first_seed, options_).parameters);
     if (!std::filesystem::exists(RecordFile())) {
       return;
@@ -162,7 +165,7 @@ class Hunter {
                                (options_.external != nullptr      ? ", or of another command line"
                                 : options_.application != nullptr ? ", or has other parameters"
                                                                   : "") +
-                               ", or has another --plan or --changed-since");
+                               ", or has another --plan, --seed-list or --changed-since");
     }
     if (earlier->first_seed != record_.first_seed ||
         earlier->double_check != record_.double_check || earlier->beyond != record_.beyond) {
@@ -215,7 +218,7 @@ class Hunter {
   }
 
   void ReportStarved(std::uint64_t seed, const RunResult& result) {
-    record_.starved.insert(seed);
+    record_.starved.try_emplace(seed, result.failure.value());
     options_.external->Discard(seed);
     ClearProgress();
     Say(absl::StrFormat("seed %d will be repeated (%s): %s\n", seed,
@@ -294,6 +297,9 @@ class Hunter {
       to_repeat_.pop_back();
       return seed;
     }
+    if (options_.seed_list.has_value()) {
+      record_.next_seed = options_.seed_list->FirstFrom(record_.next_seed).value();
+    }
     const std::uint64_t seed = picker_.has_value() ? picker_->Pick() : record_.next_seed++;
     record_.under_way.insert(seed);
     return seed;
@@ -351,6 +357,7 @@ class Hunter {
       if (options_.external != nullptr) {
         const Investigation& investigation = InvestigationOf(finding.quickest());
         finding.explanation = investigation.explanation;
+        finding.explains_failure = investigation.is_shrunk;
         if (options_.folder.has_value()) {
           investigation.save(finding.folder);
         }
@@ -412,6 +419,9 @@ class Hunter {
     if (options_.folder.has_value()) {
       ReplaceFile(*options_.folder + "/summary.txt", text);
       ReplaceFile(*options_.folder + "/summary.json", json);
+      if (options_.external != nullptr) {
+        ReplaceFile(*options_.folder + "/failures.txt", summary.Failures());
+      }
     }
     Say(text);
     if (options_.junit.has_value()) {
@@ -482,12 +492,16 @@ Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options) {
 
 void CatchInterrupts() {
   struct sigaction action = {};
-  action.sa_handler = [](int) { has_interrupt = 1; };
+  action.sa_handler = [](int signal) {
+    interrupt_signal = interrupt_signal != 0 ? interrupt_signal : signal;
+  };
   sigaction(SIGINT, &action, nullptr);
   sigaction(SIGTERM, &action, nullptr);
 }
 
-bool Interrupted() { return has_interrupt != 0; }
+bool Interrupted() { return interrupt_signal != 0; }
+
+int InterruptSignal() { return interrupt_signal; }
 
 int Hunt(const HuntOptions& options, const std::string& program) {
   try {

@@ -11,6 +11,7 @@
 
 #include "core/types.h"
 #include "sim/hunt/run_report.h"
+#include "sim/hunt/seed_list.h"
 #include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {
@@ -28,6 +29,7 @@ struct CallCoverage {
 
 struct Investigation {
   std::string explanation;   // lines for the summary
+  bool is_shrunk = false;    // `explanation` has a failure and the command that repeats it
   bool is_sporadic = false;  // the failure was run again, and never repeated
   std::function<void(const std::string& directory)> save = nullptr;  // writes its files
 };
@@ -88,6 +90,9 @@ struct HuntOptions {
 
   // If set, the hunt prefers seeds that reach the code changed since this commit. Excludes `resume`.
   std::optional<std::string> changed_since = {};
+
+  // If set, the hunt skips all other seeds. REQUIRES: `first_seed` and `seeds` are its first seed and its size.
+  std::optional<SeedList> seed_list = {};
 };
 
 Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options);
@@ -103,6 +108,8 @@ enum ExitCode : int {
 // From now on SIGINT and SIGTERM only set Interrupted(), so that a search can end with a summary.
 void CatchInterrupts();
 bool Interrupted();
+// Returns the first of those signals that has arrived, or 0.
+int InterruptSignal();
 
 // Prints progress, each failure with the line that repeats it, and a summary. Ends early, with a
 // summary of what was done, on SIGINT and SIGTERM. `program` is how the user calls this one. The

@@ -49,6 +49,16 @@ void HuntRecord::Count(std::uint64_t seed, const RunResult& result) {
   }
 }
 
+std::vector<HuntFailure> HuntRecord::ExcusedByStarvation() const {
+  std::vector<HuntFailure> found;
+  for (const auto& [seed, failure] : starved) {
+    if (!under_way.contains(seed) && std::ranges::count(failures, seed, &HuntFailure::seed) == 0) {
+      found.push_back({.seed = seed, .failure = failure});
+    }
+  }
+  return found;
+}
+
 std::vector<Probe> HuntRecord::NeverReached() const {
   std::vector<Probe> never;
   for (std::size_t i = 0; i < kProbeCount; ++i) {
@@ -85,6 +95,10 @@ std::string WriteRecord(const HuntRecord& record) {
                         {"events", failure.events},
                         {"work_ns", failure.work.ns}});
   }
+  Json starved = Json::array();
+  for (const auto& [seed, failure] : record.starved) {
+    starved.push_back({{"seed", seed}, {"property", failure.property}, {"text", failure.text}});
+  }
   const Json json = {
       {"lockstep_hunt", kVersion},
       {"program", record.program},
@@ -110,7 +124,7 @@ std::string WriteRecord(const HuntRecord& record) {
       {"failures", failures},
       {"without_faults", record.without_faults},
       {"pending", record.pending},
-      {"starved", record.starved},
+      {"starved", starved},
       {"sporadic", record.sporadic},
   };
   // What a failure says may hold bytes that are no text.
@@ -151,7 +165,11 @@ std::optional<HuntRecord> ReadRecord(std::string_view text, std::string* error) 
     json.at("excused").get_to(record.excused);
     record.without_faults = json.value("without_faults", record.without_faults);
     record.pending = json.value("pending", record.pending);
-    record.starved = json.value("starved", record.starved);
+    for (const Json& each : json.value("starved", Json::array())) {
+      Failure& failure = record.starved[each.at("seed").get<std::uint64_t>()];
+      each.at("property").get_to(failure.property);
+      each.at("text").get_to(failure.text);
+    }
     record.sporadic = json.value("sporadic", record.sporadic);
     for (const Json& each : json.at("failures")) {
       HuntFailure& failure = record.failures.emplace_back();

@@ -5,6 +5,7 @@
 #define LOCKSTEP_SIM_HUNT_HUNT_RECORD_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -29,7 +30,8 @@ struct HuntRecord {
   bool double_check = false;
   bool beyond = false;  // the fault model
 
-  // Seeds from `first_seed` on, below `next_seed`, are done, except those under way.
+  // Seeds from `first_seed` on, below `next_seed`, are done, except those under way and those that
+  // HuntOptions::seed_list lacks.
   std::uint64_t first_seed = 1;
   std::uint64_t next_seed = 1;
   std::set<std::uint64_t> under_way;
@@ -55,11 +57,15 @@ struct HuntRecord {
 
   std::set<std::uint64_t> without_faults;  // some generated fault never began
   std::set<std::uint64_t> pending;         // they passed while a fault was pending
-  std::set<std::uint64_t> starved;   // they were repeated, because they failed on a starved host
+  std::map<std::uint64_t, Failure>
+      starved;                       // they were repeated after this failure on a starved host
   std::set<std::uint64_t> sporadic;  // their failures did not repeat
 
   // `seed`, which was under way, is done.
   void Count(std::uint64_t seed, const RunResult& result);
+
+  // The first failures of the starved seeds that then passed. They may be flaky.
+  std::vector<HuntFailure> ExcusedByStarvation() const;
 
   // Probes that no seed has reached but a large hunt must.
   std::vector<Probe> NeverReached() const;

@@ -9,9 +9,12 @@
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "sim/base/heap.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/application_report.h"
@@ -180,21 +183,50 @@ void PrintCallCoverage(const std::vector<CallCoverage>& calls, bool in_detail, s
   }
 }
 
-void PrintDoubtfulSeeds(const HuntRecord& record, std::string& text) {
+std::vector<std::uint64_t> SeedsOf(const FailureGroup& cause) {
+  std::vector<std::uint64_t> seeds(cause.failures.size());
+  std::ranges::transform(cause.failures, seeds.begin(), &HuntFailure::seed);
+  return seeds;
+}
+
+Json CauseToJson(const FailureGroup& cause, const HuntOptions& options,
+                 const std::string& program) {
+  const HuntFailure& quickest = cause.failures.front();
+  Json json = {{"cause", cause.text},
+               {"property", quickest.failure.property},
+               {"text", quickest.failure.text},
+               {"seed", quickest.seed},
+               {"events", quickest.events},
+               {"seeds", SeedsOf(cause)},
+               {"to_repeat", ToRepeat(quickest, options, program)}};
+  if (const std::string test = FailedTestOf(quickest.failure); !test.empty()) {
+    json["test"] = test;
+  }
+  return json;
+}
+
+void PrintDoubtfulSeeds(const HuntRecord& record, const HuntOptions& options,
+                        const std::string& program, std::string& text) {
   if (!record.pending.empty()) {
     absl::StrAppendFormat(
         &text, "warning: %s passed while a fault was pending, which does not count as tried; %s\n",
         Counted(record.pending.size(), "seed"), kSettleAdvice);
   }
+  const std::vector<HuntFailure> excused = record.ExcusedByStarvation();
   if (!record.starved.empty()) {
     const auto is_starved = [&record](std::uint64_t seed) { return record.starved.contains(seed); };
     const auto failed = std::ranges::count_if(record.failures, is_starved, &HuntFailure::seed);
-    const auto unfinished = std::ranges::count_if(record.under_way, is_starved);
     absl::StrAppendFormat(&text,
                           "warning: %s failed while the host was starved; when repeated, %d passed "
                           "and %d failed; use fewer --jobs, or an idle machine\n",
-                          Counted(record.starved.size(), "seed"),
-                          std::ssize(record.starved) - failed - unfinished, failed);
+                          Counted(record.starved.size(), "seed"), excused.size(), failed);
+  }
+  for (const FailureGroup& cause : GroupByCause(excused)) {
+    absl::StrAppendFormat(
+        &text,
+        "warning: starved seed%s %s passed when repeated, but may be flaky: %s\n  to repeat: %s\n",
+        cause.failures.size() == 1 ? "" : "s", absl::StrJoin(SeedsOf(cause), ","), cause.text,
+        ToRepeat(cause.failures.front(), options, program));
   }
 }
 
@@ -327,8 +359,10 @@ std::string HuntSummary::Text() const {
   const double took = std::max(1e-9, InSeconds(record.took));
   const double work = std::max(1e-9, InSeconds(record.work));
   absl::StrAppendFormat(
-      &text, "%s from %d%s in %.1f s: %.0f a minute with %s%s\n", Counted(record.seeds, "seed"),
-      record.first_seed, record.double_check ? ", each run twice," : "", took,
+      &text, "%s %s%s in %.1f s: %.0f a minute with %s%s\n", Counted(record.seeds, "seed"),
+      options.seed_list ? "(" + options.seed_list->ToString() + ")"
+                        : absl::StrCat("from ", record.first_seed),
+      record.double_check ? ", each run twice," : "", took,
       static_cast<double>(record.seeds) * 60 / took, options.adapts_jobs ? "up to " : "",
       Counted(JobsOf(record, options), "job"));
   const bool lacks_probes = record.failures.empty() && Verdict().code == kExitFailure;
@@ -336,11 +370,13 @@ std::string HuntSummary::Text() const {
   if (options.external != nullptr) {
     const bool any =
         std::ranges::any_of(record.faults, [](std::uint64_t count) { return count > 0; });
+    const std::vector<CallCoverage> calls = options.external->Coverage(record);
     absl::StrAppendFormat(&text, "faults injected: %s\n",
                           any ? DescribeCounts(FaultsOf(record), in_detail, /*with_zeros=*/false)
-                              : "none; no request triggered one");
-    PrintCallCoverage(options.external->Coverage(record), in_detail, text);
-    PrintDoubtfulSeeds(record, text);
+                          : calls.empty() ? "none"
+                                          : "none; no request triggered one");
+    PrintCallCoverage(calls, in_detail, text);
+    PrintDoubtfulSeeds(record, options, program, text);
   } else {
     absl::StrAppendFormat(&text, "simulated time %.0f s, %.0f x real time per job\n",
                           InSeconds(record.simulated), InSeconds(record.simulated) / work);
@@ -386,21 +422,7 @@ std::string HuntSummary::Text() const {
 std::string HuntSummary::JsonLine() const {
   Json causes = Json::array();
   for (const Finding& finding : findings) {
-    const HuntFailure& quickest = finding.quickest();
-    Json seeds = Json::array();
-    for (const HuntFailure& failure : finding.cause.failures) {
-      seeds.push_back(failure.seed);
-    }
-    Json cause = {{"cause", finding.cause.text},
-                  {"property", quickest.failure.property},
-                  {"text", quickest.failure.text},
-                  {"seed", quickest.seed},
-                  {"events", quickest.events},
-                  {"seeds", seeds},
-                  {"to_repeat", ToRepeat(quickest, options, program)}};
-    if (const std::string test = FailedTestOf(quickest.failure); !test.empty()) {
-      cause["test"] = test;
-    }
+    Json cause = CauseToJson(finding.cause, options, program);
     if (finding.shrunk.has_value()) {
       cause["shrunk"] = Json::parse(ToJson(*finding.shrunk));
     }
@@ -448,7 +470,14 @@ std::string HuntSummary::JsonLine() const {
   }
   if (options.external != nullptr) {
     json["pending_seeds"] = record.pending;
-    json["starved_seeds"] = record.starved;
+    json["starved_seeds"] = Json::array();
+    for (const auto& [seed, failure] : record.starved) {
+      json["starved_seeds"].push_back(seed);
+    }
+    json["starved_causes"] = Json::array();
+    for (const FailureGroup& cause : GroupByCause(record.ExcusedByStarvation())) {
+      json["starved_causes"].push_back(CauseToJson(cause, options, program));
+    }
     json["calls"] = Json::array();
     for (const CallCoverage& call : options.external->Coverage(record)) {
       json["calls"].push_back({{"call", call.call},
@@ -470,6 +499,28 @@ std::string HuntSummary::JsonLine() const {
     json["seed"] = record.failures.front().seed;
   }
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
+std::string HuntSummary::Failures() const {
+  std::string text;
+  for (const Finding& finding : findings) {
+    const HuntFailure& quickest = finding.quickest();
+    absl::StrAppend(&text, "seed ", quickest.seed, " failed\n");
+    const std::string unshrunk = absl::StrCat(quickest.failure.text, "\nto repeat:\n",
+                                              ToRepeat(quickest, options, program), "\n");
+    const std::string details = (finding.explains_failure ? "" : unshrunk) + finding.explanation;
+    for (absl::string_view line : absl::StrSplit(details, '\n', absl::SkipEmpty())) {
+      line = absl::StripLeadingAsciiWhitespace(line);
+      // These look as they do in the output of serve.
+      const bool is_log = absl::StartsWith(line, "fault: ") || absl::StartsWith(line, "hint: ") ||
+                          absl::StartsWith(line, "note: ");
+      absl::StrAppend(&text, is_log ? "lockstep-sim: " : "", line, "\n");
+    }
+    const std::string report = finding.folder + "/story.html";  // a crash leaves other files
+    absl::StrAppend(&text, "report: ", std::filesystem::exists(report) ? report : finding.folder,
+                    "\n");
+  }
+  return text;
 }
 
 void WriteArtifacts(const Finding& finding, const HuntOptions& options,

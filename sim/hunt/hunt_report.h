@@ -19,8 +19,9 @@ namespace lockstep::sim {
 struct Finding {
   FailureGroup cause;
   std::optional<ShrinkResult> shrunk;
-  std::string folder;       // of its artifacts; empty if none were asked for
-  std::string explanation;  // further lines of the summary
+  std::string folder;             // of its artifacts; empty if none were asked for
+  std::string explanation;        // further lines of the summary
+  bool explains_failure = false;  // they have a shrunk failure, and the command that repeats it
 
   const HuntFailure& quickest() const { return cause.failures.front(); }
 };
@@ -54,6 +55,8 @@ struct HuntSummary {
   std::string Text() const;
   // The same as one JSON object.
   std::string JsonLine() const;
+  // Only the findings about an external program, each once and with its shortest command, for the output of a test.
+  std::string Failures() const;
 };
 
 // Writes the artifacts of a finding to its folder, which is made if need be:

@@ -96,7 +96,9 @@ std::string CommandRunner::RunHealthyInWorker() const {
     if (repeats == kStarvedRepeatsMax || result.run.starvation.empty()) {
       return WriteLiveResult(result);
     }
-    absl::FPrintF(stderr, "the run without faults will be repeated: %s\n", result.run.starvation);
+    absl::FPrintF(stderr,
+                  "warning: the run without faults will be repeated, but may be flaky (%s): %s\n",
+                  CauseOf(result.run.failure.value()), result.run.starvation);
   }
 }
 

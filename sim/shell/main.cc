@@ -7,6 +7,7 @@
 #include "sim/shell/control.h"
 #include "sim/shell/serve.h"
 #include "sim/shell/stand_in.h"
+#include "sim/shell/stdin_guard.h"
 #endif
 
 int main(int argc, char** argv) {
@@ -15,7 +16,8 @@ int main(int argc, char** argv) {
   return sim::RunProgram(argc, argv, nullptr);
 #else
   const sim::ShellCommands shell{sim::GivenPlan,       sim::Serve,     sim::HuntCommand,
-                                 sim::CallControlPort, sim::RunAsEtcd, sim::RunTraced};
+                                 sim::CallControlPort, sim::RunAsEtcd, sim::RunTraced,
+                                 sim::StopWithStdin};
   return sim::RunProgram(argc, argv, nullptr, &shell);
 #endif
 }

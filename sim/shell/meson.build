@@ -3,7 +3,7 @@ sim_shell_src = files(
   'command_verdict.cc', 'control.cc', 'control_request.cc', 'crash_trace.cc', 'endpoints.cc', 'fault_shrinker.cc',
   'front.cc', 'journal.cc', 'live_recording.cc', 'live_run.cc', 'member_ports.cc', 'os/private_network.cc',
   'os/process_image.cc', 'serve.cc', 'settler.cc', 'stand_in.cc', 'stand_in_process.cc', 'starvation_meter.cc',
-  'supervisor.cc', 'test_output.cc', 'unused_faults.cc', 'wire.cc')
+  'stdin_guard.cc', 'supervisor.cc', 'test_output.cc', 'unused_faults.cc', 'wire.cc')
 
 # The tracer of the virtual clocks.
 tracer_src = files('clock/unsupported.cc')

@@ -4,9 +4,7 @@ package locksteptest
 
 import (
 	"cmp"
-	"encoding/json"
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,8 +20,6 @@ const (
 	testDirVariable = "LOCKSTEP_TEST_DIR"
 	// The first child writes this file in that directory. It is empty unless the test was skipped.
 	outcomeFile = "outcome.txt"
-	// Runs its arguments, and terminates them when its input closes.
-	guard = `exec 3<&0; "$@" & sim=$!; { read _ <&3; kill $sim; } & wait $sim; code=$?; kill $! 2>&-; exit $code`
 	// lockstep-sim is stopped this long before go test's timeout, so that it can report what it has found.
 	reportTime = 5 * time.Second
 )
@@ -117,7 +113,7 @@ func ownArguments() (kept []string) {
 	return kept
 }
 
-// run runs serve or hunt, and returns only if the test has passed in it. The flags of a hunt end with --out DIRECTORY.
+// run runs serve or hunt, and returns only if the test has passed in it.
 func (c *child) run(verb string, flags ...string) {
 	t := c.t
 	t.Helper()
@@ -130,44 +126,18 @@ func (c *child) run(verb string, flags ...string) {
 	case err != nil && verb == "serve":
 		t.Fatalf("lockstep-sim serve failed (%v):\n%sto repeat:\n%s", err, output, shellLine(words))
 	case err != nil:
-		t.Fatalf("lockstep-sim hunt failed (%v):\n%s", err, cmp.Or(findings(flags[len(flags)-1]), output))
+		failures, _ := os.ReadFile(filepath.Join(c.directory, "failures.txt")) // missing if the hunt could not begin
+		t.Fatalf("lockstep-sim hunt failed (%v):\n%s", err, cmp.Or(string(failures), output))
 	case outcomeErr != nil:
 		t.Fatalf("the test did not finish in the child process; its name must be the same in each run:\n%s", output)
 	}
 	t.Logf("\n%s", output)
 }
 
-// findings describes each failure of a hunt once, with its shortest command. Faults and hints look like those of serve.
-func findings(out string) (text string) {
-	var summary struct {
-		Causes []struct {
-			Seed                         uint64
-			Text, Explanation, Artifacts string
-			ToRepeat                     string `json:"to_repeat"`
-		}
-	}
-	if content, err := os.ReadFile(out + "/summary.json"); err != nil || json.Unmarshal(content, &summary) != nil {
-		return ""
-	}
-	for _, cause := range summary.Causes {
-		text += fmt.Sprintf("seed %d failed\n", cause.Seed)
-		if !strings.Contains(cause.Explanation, " serve ") {
-			text += fmt.Sprintf("%s\nto repeat:\n%s\n", cause.Text, cause.ToRepeat)
-		}
-		report := cause.Artifacts + "/story.html"
-		if _, err := os.Stat(report); err != nil { // a crash leaves other files
-			report = cause.Artifacts
-		}
-		text += fmt.Sprintf("%sreport: %s\n", cause.Explanation, report)
-	}
-	text = regexp.MustCompile(`(?m)^ +`).ReplaceAllString(text, "")
-	return regexp.MustCompile(`(?m)^(fault|hint|note): `).ReplaceAllString(text, "lockstep-sim: $0")
-}
-
-// runGuarded returns the output of a command, which ends with the test even if this process is killed.
+// runGuarded returns the output of lockstep-sim, which ends with the test even if this process is killed.
 func runGuarded(t *testing.T, words []string) (string, error) {
 	t.Helper()
-	command := exec.Command("sh", slices.Concat([]string{"-c", guard, "sh"}, words)...)
+	command := exec.Command(words[0], slices.Concat(words[1:2], []string{"--stop-with-stdin"}, words[2:])...)
 	stdin, err := command.StdinPipe()
 	check(t, "lockstep-sim", err)
 	if deadline, ok := t.Deadline(); ok {

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -90,38 +89,12 @@ func RunSeeds(t *testing.T, seeds string, options Options, test func(*testing.T,
 		if isChild() {
 			t.Fatal("RunSeeds cannot be nested in a test that runs in a child process")
 		}
-		ranges := parseSeeds(t, seeds)
 		if !options.Parallel {
 			options.Flags = slices.Concat(options.Flags, []string{"--jobs", "1"})
 		}
 		child := newChild(t, options)
-		for _, each := range ranges {
-			child.run("hunt", "--start-seed", fmt.Sprint(each.first), "--seeds", fmt.Sprint(each.last-each.first+1),
-				"--out", fmt.Sprintf("%s/seeds-%d-%d", child.directory, each.first, each.last))
-		}
+		child.run("hunt", "--seed-list", cmp.Or(os.Getenv("LOCKSTEP_SEEDS"), seeds), "--out", child.directory)
 	})
-}
-
-type seedRange struct{ first, last uint64 }
-
-func parseSeeds(t *testing.T, seeds string) (ranges []seedRange) {
-	t.Helper()
-	source := "RunSeeds"
-	if override := os.Getenv("LOCKSTEP_SEEDS"); override != "" {
-		source, seeds = "LOCKSTEP_SEEDS", override
-	}
-	for item := range strings.SplitSeq(seeds, ",") {
-		bounds := strings.SplitN(strings.TrimSpace(item), "-", 2)
-		first, firstErr := strconv.ParseUint(bounds[0], 10, 63)
-		last, lastErr := strconv.ParseUint(bounds[len(bounds)-1], 10, 63)
-		if firstErr != nil || lastErr != nil || first > last {
-			t.Fatalf("%s: expected seeds such as 7 or 1-20,42, not %q", source, seeds)
-		}
-		if each := (seedRange{first, last}); !slices.Contains(ranges, each) {
-			ranges = append(ranges, each)
-		}
-	}
-	return ranges
 }
 
 func clockOf(options Options) string {

@@ -14,19 +14,18 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
 import weakref
 from pathlib import Path
-from typing import Any, Generator, Iterator, Sequence, cast
+from typing import Any, Generator, Iterable, Iterator, NoReturn, Sequence, cast
 
 import pytest
 
 # The cluster lives as long as this command, whose input closes even if pytest is killed.
 _COMMAND = ('sh', '-c', 'echo "$LOCKSTEP_ENDPOINTS $LOCKSTEP_SIM_URL"; read code; exit $code')
-# Runs its arguments, and terminates them when its input closes.
-_GUARD = 'exec 3<&0; "$@" & sim=$!; { read _ <&3; kill $sim; } & wait $sim; code=$?; kill $! 2>&-; exit $code'
 
 # Set in a child, which uses the cluster of LOCKSTEP_ENDPOINTS. The first child writes the file _OUTCOME in this
 # directory: why the test was skipped, or nothing.
@@ -91,32 +90,43 @@ class _Run:
 
 
 _RUNS: weakref.WeakKeyDictionary[pytest.Item, _Run] = weakref.WeakKeyDictionary()  # pytest 6 has no stash
+_ERRORS: weakref.WeakSet[pytest.Item] = weakref.WeakSet()  # their current phase has called _error()
 
 
-def _find_simulator() -> str:
+def _error(item: pytest.Item, message: str) -> NoReturn:
+    """Fails a test that could not be judged, even if it has the marker xfail."""
+    _ERRORS.add(item)
+    pytest.fail(message, pytrace=False)
+
+
+def _fail_with_exit(item: pytest.Item, program: str, code: int, output: str) -> NoReturn:
+    message = f'{program} exited with code {code}:\n{output}'
+    has_test_failed = code in (1, 124) or (code > 128 and code - 128 not in (signal.SIGINT, signal.SIGTERM))
+    if not has_test_failed or re.search('(?m)^lockstep-sim: error: ', output):  # such as an unused fault
+        _error(item, message)
+    pytest.fail(message, pytrace=False)
+
+
+def _find_simulator(item: pytest.Item) -> str:
     # The first is the plugin's own installation: both site-packages and share/lockstep/python are three levels deep.
     path = [os.path.normpath(f'{__file__}/../../../../bin'), os.path.dirname(sys.executable), *os.get_exec_path()]
     program = shutil.which('lockstep-sim', path=os.pathsep.join(path))
     if not program:
-        pytest.fail(f'lockstep-sim is neither beside {sys.executable} nor in PATH: install the wheel of Lockstep, '
-                    'or add the bin directory of its archive to PATH', pytrace=False)
+        _error(item, f'lockstep-sim is neither beside {sys.executable} nor in PATH: install the wheel of Lockstep, '
+               'or add the bin directory of its archive to PATH')
     return program
 
 
-def _parse_seeds(text: str) -> Iterator[int]:
-    for item in text.split(','):
-        match = re.fullmatch(r'(\d+)(?:-(\d+))?', item.strip())
-        seeds = match and range(int(match[1]), int(match[2] or match[1]) + 1)
-        if not seeds:
-            pytest.fail(f'--lockstep-seeds or LOCKSTEP_SEEDS: expected seeds such as 7 or 1-20,42, not {text!r}',
-                        pytrace=False)
-        yield from seeds
+def _seed_list(seeds: Iterable[int]) -> str:
+    if isinstance(seeds, range) and seeds.step == 1 and seeds:  # a long one would not fit in an argument
+        return f'{seeds[0]}-{seeds[-1]}'
+    return ','.join(map(str, seeds))
 
 
 @dataclasses.dataclass
 class _Settings:
     flags: list[str]  # of lockstep-sim
-    seeds: list[int]
+    seeds: str  # for --seed-list, or empty
     needs_child: bool
 
 
@@ -124,20 +134,22 @@ def _settings_of(item: pytest.Item) -> _Settings:
     def lockstep(*faults: str, seeds: Sequence[int] = (), kinds: str = '', nodes: int = 3, clock: str = 'real',
                  parallel: bool = False, flags: Sequence[str] = ()) -> _Settings:
         if kinds and not seeds:
-            pytest.fail('the marker lockstep has kinds, so it needs seeds', pytrace=False)
-        if seeds and item.config.option.lockstep_seeds:
-            seeds = list(_parse_seeds(item.config.option.lockstep_seeds))
+            _error(item, 'the marker lockstep has kinds, so it needs seeds')
         clock = item.config.option.lockstep_clock or clock
         return _Settings(['--nodes', str(nodes), *(['--faults', kinds] if kinds else []),
                           *(['--clock', clock] if clock != 'real' else []),
                           *(['--jobs', '1'] if seeds and not parallel else []),
                           *(word for fault in faults for word in ('--fault', fault)), *flags],
-                         sorted(set(seeds)), bool(seeds) or clock != 'real')
+                         (item.config.option.lockstep_seeds or _seed_list(seeds)) if seeds else '',
+                         bool(seeds) or clock != 'real')
 
     marker = item.get_closest_marker('lockstep')
     if marker and isinstance(marker.kwargs.get('seeds'), Iterator):  # the tests of a class share their marker
         cast('dict[str, Any]', marker.kwargs)['seeds'] = list(marker.kwargs['seeds'])
-    return lockstep(*marker.args, **marker.kwargs) if marker else lockstep()
+    try:
+        return lockstep(*marker.args, **marker.kwargs) if marker else lockstep()
+    except TypeError as error:
+        _error(item, f'the marker lockstep is invalid: {error}')
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -160,8 +172,8 @@ def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         return
     settings = _settings_of(request.node)
     if settings.needs_child:  # request.getfixturevalue() comes too late for that
-        pytest.fail('a test with seeds or a clock must have the fixture lockstep as an argument', pytrace=False)
-    command = [_find_simulator(), 'serve', *settings.flags, '--', *_COMMAND]
+        _error(request.node, 'a test with seeds or a clock must have the fixture lockstep as an argument')
+    command = [_find_simulator(request.node), 'serve', *settings.flags, '--', *_COMMAND]
     run = _RUNS[request.node] = _Run()
     # In its own session, the cluster survives Ctrl-C until the fixtures that use it have cleaned up.
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=run.stderr, text=True,
@@ -173,15 +185,18 @@ def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         code = int(run.failed or run.skipped)  # a skipped test need not use its faults
         process.communicate(f'{code}\n')
     if not control_url or process.returncode != code:
-        pytest.fail(f'lockstep-sim exited with code {process.returncode}:\n{run.output()}', pytrace=False)
+        _fail_with_exit(request.node, 'lockstep-sim', process.returncode, run.output())
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    outcome = yield
+    report = (yield).get_result()
+    if item in _ERRORS:
+        _ERRORS.remove(item)
+        report.outcome = 'failed'
+        vars(report).pop('wasxfail', None)
     run = _RUNS.get(item)
     if run and not run.stderr.closed:
-        report = outcome.get_result()
         run.failed |= report.failed
         run.skipped |= report.skipped
         # The hints come when the simulator exits. pytest shows the sections of a teardown with a failed call.
@@ -227,69 +242,54 @@ def _child_command(item: pytest.Item, directory: Path) -> list[str]:
             *options, '-q', '--tb=short', '::'.join([os.path.relpath(item.path, start), *names])]
 
 
-def _simulator_commands(settings: _Settings, directory: Path) -> Iterator[list[str]]:
-    """One hunt for each range of seeds."""
-    if not settings.seeds:
-        yield ['serve', *settings.flags, *([] if '--html' in settings.flags else ['--html', f'{directory}/story.html'])]
-    seeds = set(settings.seeds)
-    firsts, lasts = ([seed for seed in settings.seeds if seed + step not in seeds] for step in (-1, 1))
-    for first, last in zip(firsts, lasts):
-        yield ['hunt', *settings.flags, '--start-seed', str(first), '--seeds', str(last - first + 1),
-               '--out', f'{directory}/seeds-{first}-{last}']
-
-
 def _run_guarded(command: list[str]) -> tuple[int, str]:
-    """Returns the exit code and the output. The command ends with the test, even if pytest is killed."""
+    """Returns the exit code and the output of lockstep-sim. It ends with the test, even if pytest is killed."""
     with tempfile.TemporaryFile('w+', errors='replace') as output:
-        guard = subprocess.Popen(['sh', '-c', _GUARD, 'sh', *command], stdin=subprocess.PIPE, stdout=output,
-                                 stderr=output, start_new_session=True)
+        process = subprocess.Popen([*command[:2], '--stop-with-stdin', *command[2:]], stdin=subprocess.PIPE,
+                                   stdout=output, stderr=output, start_new_session=True)
         try:
-            guard.wait()
+            process.wait()
         finally:
-            guard.communicate()
+            process.communicate()
         output.seek(0)
-        return guard.returncode, output.read()
+        return process.returncode, output.read()
 
 
-def _findings(out: str) -> str:
-    """Each failure of a hunt once, with its shortest command. Faults and hints look like those of serve."""
-    text, summary = '', Path(out, 'summary.json')
-    for cause in json.loads(summary.read_bytes())['causes'] if summary.exists() else []:
-        explanation = cause.get('explanation', '')
-        unshrunk = '' if ' serve ' in explanation else f'{cause["text"]}\nto repeat:\n{cause["to_repeat"]}\n'
-        text += f'seed {cause["seed"]} failed\n{unshrunk}{explanation}'
-        report = Path(cause['artifacts'], 'story.html')
-        text += f'report: {report if report.exists() else report.parent}\n'  # a crash leaves other files
-    return re.sub(r'(?m)^(?=(fault|hint|note): )', 'lockstep-sim: ', re.sub(r'(?m)^ +', '', text))
+def _read(path: Path) -> str | None:
+    return path.read_text(errors='replace') if path.exists() else None
 
 
 def _run_in_children(item: pytest.Item, settings: _Settings) -> None:
-    simulator = _find_simulator()
+    simulator = _find_simulator(item)
     parent = item.config.invocation_params.dir / (os.environ.get('LOCKSTEP_OUT') or tempfile.gettempdir())
     parent.mkdir(parents=True, exist_ok=True)
     name = re.sub(r'\W+', '-', item.name, flags=re.ASCII)[:60]
     directory = Path(tempfile.mkdtemp(prefix=f'lockstep-{name}-', dir=parent))
+    if settings.seeds:
+        arguments = ['hunt', *settings.flags, '--seed-list', settings.seeds, '--out', str(directory)]
+    else:
+        html = [] if '--html' in settings.flags else ['--html', f'{directory}/story.html']
+        arguments = ['serve', *settings.flags, *html]
+    command = [simulator, *arguments, '--', *_child_command(item, directory)]
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(shutil.rmtree, directory)
-        for arguments in _simulator_commands(settings, directory):
-            command = [simulator, *arguments, '--', *_child_command(item, directory)]
-            code, output = _run_guarded(command)
-            outcome = (directory / _OUTCOME).read_text() if (directory / _OUTCOME).exists() else None
-            if outcome:
-                verb, _, reason = outcome.partition(' ')
-                if verb == 'xfail':
-                    pytest.xfail(reason)
-                pytest.skip(reason)
-            if code != 0 or outcome is None:
-                cleanup.pop_all()
-                if code == 0:
-                    output += 'the test did not finish in the child process'
-                elif settings.seeds:
-                    output = _findings(arguments[-1]) or output
-                else:
-                    output += f'to repeat:\n{shlex.join(command)}'
-                pytest.fail(f'lockstep-sim {arguments[0]} exited with code {code}:\n{output}', pytrace=False)
-            item.add_report_section('call', 'lockstep-sim', output)
+        code, output = _run_guarded(command)
+        outcome = _read(directory / _OUTCOME)
+        if outcome:
+            verb, _, reason = outcome.partition(' ')
+            if verb == 'xfail':
+                pytest.xfail(reason)
+            pytest.skip(reason)
+        if code != 0 or outcome is None:
+            cleanup.pop_all()
+            if code == 0:
+                output += 'the test did not finish in the child process'
+            elif settings.seeds:
+                output = _read(directory / 'failures.txt') or output
+            else:
+                output += f'to repeat:\n{shlex.join(command)}'
+            _fail_with_exit(item, f'lockstep-sim {arguments[0]}', code, output)
+        item.add_report_section('call', 'lockstep-sim', output)
 
 
 class _Child:

@@ -90,9 +90,9 @@ def checks(simulator_dir, work):
     assert take_log() == [f'own {nodes} {has_fault} true' for nodes in (1, 5) for has_fault in ('false', 'true')]
     yield "each hunt begins with a healthy run, and a child gets the test's flags"
     printed = test('SeedsWithoutFaults', '-test.v', LOCKSTEP_SEEDS='3-4,9')
-    assert re.findall(r'(\d+) seeds? from (\d+)', printed) == [('2', '3'), ('1', '9')], printed
+    assert re.findall(r'(\d+) seeds? \((\S+)\)', printed) == [('3', '3-4,9')], printed
     for seeds in 'x', '5-3', '1,':
-        assert 'LOCKSTEP_SEEDS: expected seeds' in test('Seeds', code=1, LOCKSTEP_SEEDS=seeds)
+        assert f"expected seeds such as 7 or 1-20,42, not '{seeds}'" in test('Seeds', code=1, LOCKSTEP_SEEDS=seeds)
     yield 'LOCKSTEP_SEEDS replaces the seeds'
     assert "Lockstep's archive or wheel to PATH" in test('Healthy', code=1, PATH=work)
     yield 'a missing program is reported'

@@ -48,7 +48,7 @@ def assert_signal_leaves_no_process(*command, started, sent=signal.SIGKILL, **op
         processes, family = running_processes(), [test.process.pid]
         for member in family:
             family += [child for child, (_, parent) in processes.items() if parent == member]
-        assert {'lockstep-sim', 'sh'} <= {processes[member][0] for member in family}
+        assert {'lockstep-sim', 'supervisor'} <= {processes[member][0] for member in family}
         test.finish(sent)
     wait('the exit of all descendants', lambda: not running_processes().keys() & family)
     started.unlink()

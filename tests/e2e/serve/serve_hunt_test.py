@@ -2,6 +2,8 @@
 
 import json
 import re
+import signal
+import subprocess
 
 import pytest
 
@@ -68,10 +70,12 @@ def test_hunt_finds_shrinks_and_saves(hunt, sim, tmp_path):
     (f'{FRAGILE} || rmdir failed || ! mkdir failed', [], 1, 'shrunk to 1 fault,'),
     (f'{FRAGILE} || ! mkdir failed', [], 1, 'not shrunk: when repeated, it failed in 0 of 10 runs'),
     (FRAGILE, ['--keep-going', '--no-shrink', '--fault', 'lose-request'], 1, '0 passed, 3 failed'),
-    (FRAGILE, ['--prefix', 'other'], 0, 'no request triggered one'),
+    (FRAGILE, ['--prefix', 'other'], 0, 'no fault will be generated'),
+    (f'! mkdir once || {PUTS}', [], 0, 'no request triggered one'),
     ('echo cause; exit 3', [], 2, 'even without faults, the command exited with code 3\n| cause'),
     ('true', [], 2, 'made no call'),
-], ids=['fails every second time', 'fails once', 'keep going', 'no fault', 'fails without faults', 'no call'])
+], ids=['fails every second time', 'fails once', 'keep going', 'no fault', 'not triggered', 'fails without faults',
+        'no call'])
 def test_verdict(hunt, script, flags, code, message):
     result = hunt(script, *flags, code=code)
     assert message in result.stdout + result.stderr
@@ -89,3 +93,38 @@ def test_resume(hunt, tmp_path):
         assert f'{seeds} passed' in hunt(script, *flags, seeds=seeds, code=0).stdout
         assert (tmp_path / 'runs').read_text() == 'x' * runs
     assert 'another command line' in hunt(PUTS, *flags, code=2).stderr
+
+
+def test_no_request_is_blamed_without_faults(sim):
+    assert 'faults injected: none\n' in sim('hunt', '--seeds', 1, '--faults', 'none', '--', 'sh', '-c', PUTS).stdout
+
+
+def test_seed_list(sim):
+    def hunt_seeds(seeds, code):
+        return sim('hunt', '--seed-list', seeds, '--faults', 'lose-response,lose-request', '--keep-going', '--json',
+                   '--no-shrink', '--out', 'found', '--resume', '--', 'sh', '-c', FRAGILE, code=code)
+    result = hunt_seeds('9, 0-1,1', code=1)
+    summary = json.loads(result.stdout)
+    assert '3 seeds (0-1,9) in' in result.stderr
+    assert {seed for cause in summary['causes'] for seed in cause['seeds']} <= {0, 1, 9}
+    assert [(len(call['tried']), len(call['untried'])) for call in summary['calls']] == [(1, 1)]
+    assert 'another --plan, --seed-list' in hunt_seeds('0-2', code=2).stderr
+
+
+@pytest.mark.parametrize('arguments, message', [
+    *((['hunt', '--seed-list', seeds], 'expected seeds') for seeds in ('', '-1', '1-2-3', '2-1', str(2**63))),
+    (['hunt', '--seed-list', '1', '--seeds', '1'], 'excludes'),
+    (['serve', '--clock', 'exact', '--schedule', '-1'], 'from 0 to'), (['serve', '--seed', str(2**64)], 'from 0 to'),
+    (['hunt', '--seeds', '1', '--start-seed', '-1'], 'from 0 to')])
+def test_invalid_seeds(sim, arguments, message):
+    assert message in sim(*arguments, '--', 'true', code=2).stderr
+
+
+def test_stop_with_stdin(sim, simulator):
+    command = 'serve', '--stop-with-stdin', '--', 'sh', '-c', 'cat; echo started; sleep 600'
+    with subprocess.Popen([simulator, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout.readline() == b'started\n'
+        process.stdin.close()
+        assert process.wait(60) == 128 + signal.SIGTERM
+    assert sim(*command, code=None).returncode in (-signal.SIGTERM, 128 + signal.SIGTERM), 'closed from the start'
+    assert 'needs a pipe' in run('sh', '-c', '"$@" </dev/null', 'sh', simulator, *command, code=2).stderr

@@ -66,8 +66,8 @@ def passed(output):
 
 
 def hunts(output):
-    """The number of seeds and the first seed of each hunt that has passed. Needs -rP."""
-    return [(int(count), int(first)) for count, first in re.findall(r'(?m)^(\d+) seeds? from (\d+)', output)]
+    """The number and the list of seeds of each hunt that has passed. Needs -rP."""
+    return [(int(count), seeds) for count, seeds in re.findall(r'(?m)^(\d+) seeds? \((\S+)\)', output)]
 
 
 def logged(directory):
@@ -82,7 +82,7 @@ def test_tests_of_a_class_share_a_generator_of_seeds(suite):
             def connect(self, lockstep): self.cluster = lockstep
             def test_a(self): put(self.cluster)
             def test_b(self): put(self.cluster)
-    ''', '-rP')) == [(1, 2), (1, 2)]
+    ''', '-rP')) == [(1, '2'), (1, '2')]
 
 
 def test_plugin_needs_no_stash_which_pytest_6_lacks(options):
@@ -199,6 +199,22 @@ def test_skips_and_expected_failures(suite, tmp_path):
     assert all(reason in output for reason in ('by marker', 'in the child', 'known', 'a fault finds it'))
 
 
+def test_xfail_absorbs_no_error_of_the_simulator(suite):
+    output = suite('''
+        pytestmark = pytest.mark.xfail
+
+        @pytest.mark.parametrize('_', [pytest.param(0, marks=marker) for marker in (
+            pytest.mark.lockstep(clock='fast'), pytest.mark.lockstep(seeds=[1], kinds='flood'),
+            pytest.mark.lockstep('flood'), pytest.mark.lockstep('lose-request'),
+            pytest.mark.lockstep(kinds='crash'), pytest.mark.lockstep(seed=1))])
+        def test(lockstep, _): pass
+
+        @pytest.mark.lockstep('lose-request')
+        def test_bug(lockstep): assert put(lockstep)
+        ''', code=1)
+    assert '2 failed, 1 xfailed, 1 xpassed, 4 errors' in output
+
+
 @pytest.mark.parametrize('body, message', [
     ('assert not put(lockstep)', 'even without faults'), ('pass', 'made no call'),
     ('put(lockstep); os._exit(0)', 'did not finish in the child')])
@@ -208,7 +224,7 @@ def test_hunt_needs_a_healthy_run(suite, body, message):
 
 
 @pytest.mark.parametrize('arguments, variable, expected', [
-    ([], '', [(2, 0), (1, 7)]), ([], '3-4', [(2, 3)]), (['--lockstep-seeds=5'], '3-4', [(1, 5)])])
+    ([], '', [(3, '0-1,7')]), ([], '3-4', [(2, '3-4')]), (['--lockstep-seeds=5'], '3-4', [(1, '5')])])
 def test_override_replaces_only_declared_seeds(suite, arguments, variable, expected):
     output = suite('''
         @pytest.mark.lockstep(seeds=[7, 0, 1, 7], kinds='none')
@@ -358,6 +374,13 @@ def test_unexpected_exit_fails_the_test(suite):
                     time.sleep(0.1)
         ''', code=1)
     assert 'lockstep-sim exited with code 124' in output and 'the command timed out' in output
+
+
+def test_long_range_of_seeds_fits_the_command_line(suite):
+    assert 'seed 1 failed' in suite('''
+        @pytest.mark.lockstep(seeds=range(1, 10**9), kinds='lose-response', flags=['--no-shrink'])
+        def test(lockstep): assert put(lockstep)
+        ''', code=1)
 
 
 def test_only_its_users_need_the_program(suite, tmp_path):

@@ -100,12 +100,25 @@ def test_unused_fault_of_a_plan_or_injection_fails_serve(script, tmp_path):
     assert "for=1.000000' never began: the run ended before" in error and "'lose-request' never began" in error
 
 
+def test_unused_fault_also_fails_the_replay(script, sim):
+    error = script('serve --record plan --html story.html', 'get', 'lose-request', code=1).stderr
+    replay = sim('run', '--plan', 'plan', code=1).stdout
+    assert "FAILED      command: the command passed, but the fault 'lose-request' never began" in replay
+    assert re.findall(r'trace hash +(\w+)', error) == re.findall(r'trace hash +(\w+)', replay)
+
+
+def test_fault_that_was_used_once_does_not_excuse_its_second_injection(script):
+    error = script('serve', 'control inject lose-request; ! put; control inject lose-request', code=1).stderr
+    assert error.count("'lose-request' never began") == 1
+
+
 def test_unused_fault_keeps_the_exit_code_of_a_failed_command(script):
     assert 'never began' in script('serve', 'exit 7', 'lose-request', code=7).stderr
 
 
-def test_unused_generated_fault_is_only_named(script):
-    error = script('serve --faults lose-request', 'true').stderr
+def test_unused_generated_fault_is_only_named(script, sim):
+    error = script('serve --faults lose-request --record plan', 'true').stderr
+    assert 'never began' in sim('run', '--plan', 'plan').stdout
     assert re.search("warning: the fault 'lose-request .* never began", error)
 
 
@@ -160,7 +173,8 @@ def test_waiting_for_a_processor_is_reported(script):
 
 @pytest.mark.parametrize('text, message', [
     ('put || ! mkdir once || { stall; false; }', 'the host was starved; when repeated, 1 passed and 0 failed'),
-    ('put; ! mkdir once || { stall; false; }', 'the run without faults will be repeated')], ids=['seed', 'healthy run'])
+    ('put; ! mkdir once || { stall; false; }', 'warning: the run without faults will be repeated, but may be flaky')],
+    ids=['seed', 'healthy run'])
 def test_hunt_repeats_a_starved_failure(script, tmp_path, text, message):
     result = script('hunt --faults lose-request --seeds 1 --out out', text)
     output = result.stdout + result.stderr
@@ -168,10 +182,22 @@ def test_hunt_repeats_a_starved_failure(script, tmp_path, text, message):
     assert not list(tmp_path.glob('out/seed-*'))
 
 
+def test_starved_seed_that_then_passes_is_named_also_after_resuming(script):
+    text = 'put || ! mkdir once 2>/dev/null || { stall; echo two leaders; false; }'
+    for seeds in 1, 2:
+        result = script(f'hunt --faults lose-request --seeds {seeds} --jobs 1 --json --out out --resume', text)
+        assert re.search('warning: starved seed 1 passed when repeated, but may be flaky: .*two leaders\n'
+                         "  to repeat: .* serve --fault 'lose-request", result.stderr)
+        summary = json.loads(result.stdout)
+        cause, = summary['starved_causes']
+        assert summary['starved_seeds'] == cause['seeds'] == [1] and 'two leaders' in cause['text']
+
+
 def test_failure_on_a_host_that_stays_busy_is_reported(script, tmp_path):
     text = 'put || { echo >> runs; stall; false; }'
     output = script('hunt --faults lose-request --seeds 1 --no-shrink', text, code=1).stdout
     assert f'warning: {STARVED}' in output.partition('broken: ')[2] and (tmp_path / 'runs').read_text() == '\n' * 3
+    assert '0 passed and 1 failed' in output and 'may be flaky' not in output
 
 
 def test_shrinking_ignores_starved_failures(script):
