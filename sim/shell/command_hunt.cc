@@ -91,7 +91,8 @@ class CommandSubject final : public ExternalSubject {
       for (std::uint64_t seed = 1; seed <= singles_.size(); ++seed) {
         const Fault& fault = singles_[seed - 1];
         const bool is_done = seed >= record.first_seed && seed < record.next_seed &&
-                             !record.under_way.contains(seed);
+                             !record.under_way.contains(seed) &&
+                             (!hunt_.seed_list || hunt_.seed_list->Contains(seed));
         if (DescribeRequests(fault.request.value()) == call.call) {
           (!is_done                               ? call.untried
            : record.without_faults.contains(seed) ? call.not_triggered
@@ -129,6 +130,7 @@ class CommandSubject final : public ExternalSubject {
                 CommandLine(faults, seed,
                             command_.timeout || shrunk.failed_run->exit_code == kExitTimedOut),
                 "\n    ", absl::StrReplaceAll(again.text, {{"\n", "\n    "}}), "\n"),
+            .is_shrunk = true,
             .save = [this, run = *shrunk.failed_run](const std::string& directory) {
               Save(run, directory);
             }};
