@@ -1,6 +1,7 @@
 #include "sim/shell/clocked_run.h"
 
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstring>
@@ -47,6 +48,7 @@ Plan PlanInField(const std::string& text) {
 
 LiveResult RunHere(const Plan& plan, const ClockedRun& run, CommandOutput output) {
   const std::string& form = run.command.endpoints;
+  const bool is_traced = TimeUntilOthersWake().has_value();
   LiveOptions options{.command = run.command.command,
                       .first_port = run.command.first_port,
                       .endpoints = form == "urls"   ? EndpointForm::kUrls
@@ -54,7 +56,8 @@ LiveResult RunHere(const Plan& plan, const ClockedRun& run, CommandOutput output
                                                     : EndpointForm::kHosts,
                       .timeout = run.timeout,
                       .output = output,
-                      .measures_starvation = !TimeUntilOthersWake().has_value()};
+                      .measures_starvation = !is_traced,
+                      .forwards_interrupt = is_traced};
   if (!run.crash_directory.empty()) {
     std::filesystem::create_directories(run.crash_directory);
     options.on_recorded = JournalWriter(run.crash_directory + "/plan.txt");
@@ -125,7 +128,7 @@ LiveResult RunInTracedProcess(const Plan& plan, const ClockedRun& run, std::stri
                                        ? std::optional(run.schedule)
                                        : std::nullopt,
                        .logs_calls = run.command.double_check,
-                       .is_interrupted = Interrupted};
+                       .interrupt = InterruptSignal};
   options.program.insert(options.program.end(), run.command.command.begin(),
                          run.command.command.end());
   TraceResult traced = RunInVirtualTime(options);
@@ -212,6 +215,8 @@ int RunTraced(const std::vector<std::string>& command) {
   CatchInterrupts();
   int code = kExitClean;
   try {
+    // The tracer passes SIGINT on, so a terminal must not send it to the command too.
+    CheckSystemCall(setsid() >= 0, "setsid");
     channel.Write(WriteLiveResult(ServeRequest(channel.Read(), command)));
   } catch (const std::runtime_error& error) {
     channel.Write(error.what());

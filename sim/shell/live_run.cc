@@ -38,7 +38,7 @@ constexpr Duration kSleepMax = Milliseconds(100);  // a signal does not end a sl
 constexpr Duration kRunAheadMax = Seconds(1);
 constexpr Duration kRunAheadWhileSettling = Milliseconds(20);
 constexpr Duration kIdleInputInterval = Seconds(1);
-// Ctrl-C at a terminal also reaches the command, which gets this long to clean up.
+// A command that has got SIGINT has this long to clean up.
 constexpr Duration kInterruptGrace = Seconds(5);
 
 std::vector<std::vector<server::Address>> MemberAddresses(const Plan& plan,
@@ -50,6 +50,16 @@ std::vector<std::vector<server::Address>> MemberAddresses(const Plan& plan,
                             : options.addresses);
   }
   return addresses;
+}
+
+// Returns whether the command has got SIGINT along with this process, or gets it now.
+bool ShareInterrupt(const LiveOptions& options) {
+  if (InterruptSignal() != SIGINT) {
+    return false;
+  }
+  return options.forwards_interrupt
+             ? kill(0, SIGINT) == 0
+             : tcgetpgrp(STDIN_FILENO) == getpgrp() || tcgetpgrp(STDERR_FILENO) == getpgrp();
 }
 
 // The thread that calls Run() owns the world. The ports' threads reach it only through `tasks_`.
@@ -325,10 +335,9 @@ class LiveRun {
       recording_.StopReporting();  // a journal has no exit, so that a run can continue it
       Handle({.kind = ProgramInput::Kind::kExit, .data = exit_ ? Conclude(*exit_) : ""});
     } else if (child_ && MustStop()) {
-      const bool has_grace = Interrupted() && (tcgetpgrp(STDIN_FILENO) == getpgrp() ||
-                                               tcgetpgrp(STDERR_FILENO) == getpgrp());
-      stop_at_ =
-          stop_at_.value_or(lifetime_->Elapsed() + (has_grace ? kInterruptGrace : Duration()));
+      if (!stop_at_.has_value()) {
+        stop_at_ = lifetime_->Elapsed() + (ShareInterrupt(options_) ? kInterruptGrace : Duration());
+      }
       if (lifetime_->Elapsed() >= *stop_at_) {
         child_->Stop();  // the cluster keeps serving while the command cleans up
       }

@@ -29,6 +29,8 @@ struct LiveOptions {
   CommandOutput output = CommandOutput::kInherited;
   // Sets RunResult::starvation. It makes sense only with the real clock.
   bool measures_starvation = true;
+  // Passes SIGINT on to the command, as a terminal would. REQUIRES: this process leads a process group of its own.
+  bool forwards_interrupt = false;
   // With `addresses`, it is called at least once a second.
   OnRecorded on_recorded = nullptr;
 

@@ -47,8 +47,8 @@ class Tracer {
   TraceResult Run() {
     const std::function<bool()> handle_pending_event = [this] { return HandleEvent(WNOHANG); };
     while (const TracedThread* const root = threads_.Find(root_)) {
-      if (TakeTerminationRequest()) {
-        root->tracee.Signal(SIGTERM);
+      while (const int signal = TakeSignalForRoot()) {
+        root->tracee.Signal(signal);
         quiescence_.MayWake(Wakes::kAnybody);
       }
       if (TakeWatchdogAlarm()) {

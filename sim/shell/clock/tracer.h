@@ -7,7 +7,7 @@
 
 namespace lockstep::sim {
 
-// Like RunInVirtualTime(), but this process is the tracer, and must exit afterwards. It passes SIGTERM on to the root.
+// Like RunInVirtualTime(), but this process is the tracer, and must exit afterwards. It passes signals on to the root.
 // REQUIRES: it runs on one processor, and has one thread and no child.
 TraceResult RunTracer(const TraceOptions& options);
 

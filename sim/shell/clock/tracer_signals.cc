@@ -14,7 +14,8 @@ namespace {
 constexpr Duration kWatchdogInterval = Milliseconds(50);
 
 std::atomic<bool> has_watchdog_alarm = false;
-std::atomic<bool> has_termination_request = false;
+std::atomic<int> interrupt = 0;
+std::atomic<int> stop_or_continue = 0;
 
 void Catch(int signal, void (*handler)(int), unsigned flags = 0) {
   struct sigaction action = {};
@@ -27,8 +28,10 @@ void Catch(int signal, void (*handler)(int), unsigned flags = 0) {
 
 void CatchTracerSignals() {
   Catch(SIGALRM, [](int) { has_watchdog_alarm = true; });
-  Catch(SIGTERM, [](int) { has_termination_request = true; });
-  Catch(SIGINT, SIG_IGN);
+  Catch(SIGTERM, [](int signal) { interrupt = signal; });
+  Catch(SIGINT, [](int signal) { interrupt = signal; });
+  Catch(SIGTSTP, [](int) { stop_or_continue = SIGSTOP; });
+  Catch(SIGCONT, [](int) { stop_or_continue = SIGCONT; });
   // Traced threads may not read the time-stamp counter, and a switch to a thread that may is slower. If a library of this
   // process reads it, that is allowed again.
   Catch(
@@ -44,6 +47,10 @@ void CatchTracerSignals() {
 }
 
 bool TakeWatchdogAlarm() { return has_watchdog_alarm.exchange(false); }
-bool TakeTerminationRequest() { return has_termination_request.exchange(false); }
+
+int TakeSignalForRoot() {
+  const int signal = interrupt.exchange(0);
+  return signal != 0 ? signal : stop_or_continue.exchange(0);
+}
 
 }  // namespace lockstep::sim

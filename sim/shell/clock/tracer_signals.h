@@ -8,9 +8,10 @@ namespace lockstep::sim {
 // Also blocks SIGCHLD. Throws std::system_error.
 void CatchTracerSignals();
 
-// These return whether the signal has arrived since their last call. The watchdog's comes at a fixed interval of real time.
+// Returns whether the watchdog's signal has arrived since the last call. It comes at a fixed interval of real time.
 bool TakeWatchdogAlarm();
-bool TakeTerminationRequest();
+// Returns the next signal to pass on to the root, which is outside the terminal's process group, or 0.
+int TakeSignalForRoot();
 
 }  // namespace lockstep::sim
 

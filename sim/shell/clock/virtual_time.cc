@@ -39,8 +39,8 @@ TraceResult InChildProcess(const TraceOptions& options, const std::function<Trac
   }
   int status = 0;
   while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-    if (options.is_interrupted()) {
-      kill(child, SIGTERM);
+    if (const int signal = options.interrupt()) {
+      kill(child, signal);
     }
   }
   std::istringstream in(memory.Read());

@@ -22,8 +22,8 @@ struct TraceOptions {
   // If set, one thread runs at a time, and the tree is isolated. Schedule 0 neither preempts nor delays a thread.
   std::optional<std::uint64_t> schedule = {};
   bool logs_calls = false;
-  // The root gets SIGTERM once this returns true. It is asked after each signal.
-  std::function<bool()> is_interrupted = [] { return false; };
+  // Returns SIGINT or SIGTERM, which the root then gets, or 0. It is asked after each signal.
+  std::function<int()> interrupt = [] { return 0; };
 };
 inline constexpr int kTraceChannel = 3;
 

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import select
 import shutil
 import signal
 import socket
@@ -110,7 +111,9 @@ def test_suspended_exact_run_stops_the_clock(simulator, exact_clock, tmp_path):
         os.killpg(served.pid, signal.SIGTSTP)
         time.sleep(0.5)
         (tmp_path / 'resumed').touch()
+        has_continued = select.select([served.stdout], [], [], 0.5)[0]
         os.killpg(served.pid, signal.SIGCONT)
+        assert not has_continued
         assert int(served.communicate()[0]) < 8
 
 
@@ -228,6 +231,16 @@ def test_signal_ends_the_tree(simulator, clock, tmp_path, sent):
         assert is_running()
         assert served.finish(sent) == (128 + sent if sent == signal.SIGTERM else -sent)
     wait('the end of all processes', lambda: not is_running())
+
+
+@pytest.mark.parametrize('send', [os.kill, os.killpg])
+def test_interrupt_reaches_the_command_once_and_leaves_it_five_seconds(simulator, clock, send):
+    script = '''trap 'trap "echo twice" INT; sleep 4; echo clean; sleep 2; echo late' INT
+        (echo started; exec sleep 3000000)'''
+    with Background(simulator, 'serve', '--clock', clock, '--timeout', '1000h', '--', 'sh', '-c', script) as served:
+        wait('the start', lambda: served.out)
+        send(served.process.pid, signal.SIGINT)
+        assert served.finish() == 128 + signal.SIGTERM and served.out == ['started', 'clean']
 
 
 @pytest.mark.parametrize('forbidden', ['ptrace', 'pidfd_getfd'])
