@@ -88,7 +88,7 @@ def main():
         cases = tap_cases(run.get('stdout', '')) if protocols.get(name) == 'tap' else cases_of.get(name, [])
         for suite, case, verdict, text in cases:
             title = f'{name}: {suite}.{case}' if suite else f'{name}: {case}'
-            if verdict == 'skipped' and allowed_skips.is_allowed(title):
+            if verdict == 'skipped' and allowed_skips.is_allowed(title, text):
                 print(f'skipped: {title}')
             elif verdict == 'skipped':
                 verdict, text = 'failed', f'skipped, which {allowed_skips.LIST} does not allow here\n{text}'

@@ -16,12 +16,14 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 LIST = 'tests/allowed_skips.toml'
 
 
-def is_allowed(name: str) -> bool:
+def is_allowed(name: str, reason: str = '') -> bool:
     with open(os.path.join(ROOT, LIST), 'rb') as file:
         entries = tomllib.load(file)['skip']
     return any(subprocess.run(entry.get('unless', 'false'), shell=True, cwd=ROOT, capture_output=True,
                               check=False).returncode != 0
-               for entry in entries if any(fnmatch.fnmatchcase(name, pattern) for pattern in entry['cases']))
+               for entry in entries
+               if entry.get('reason') == reason.strip()
+               or any(fnmatch.fnmatchcase(name, pattern) for pattern in entry.get('cases', [])))
 
 
 if __name__ == '__main__':

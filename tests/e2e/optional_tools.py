@@ -12,6 +12,7 @@ import errno
 import os
 import runpy
 import shutil
+import subprocess
 import sys
 
 PROGRAMS = {'adduser', 'chromedriver', 'chromium', 'curl', 'dnsmasq', 'etcd', 'etcdctl', 'gnuplot', 'ip', 'nghttp',
@@ -19,15 +20,23 @@ PROGRAMS = {'adduser', 'chromedriver', 'chromium', 'curl', 'dnsmasq', 'etcd', 'e
 MODULES = {'ensurepip', 'etcd3', 'google', 'google.protobuf', 'grpc', 'pytest', 'selenium', 'wheel', 'yaml'}
 
 
+class TracingForbidden(Exception):
+    pass
+
+
 def require(*programs):
-    """Raises the error that starting the first missing program would raise."""
+    """Raises the error that starting the first missing program would raise. strace must also be able to trace."""
     for program in programs:
         if not shutil.which(program):
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), program)
+    if 'strace' in programs and subprocess.run(['strace', '-o', os.devnull, 'true'], capture_output=True).returncode:
+        raise TracingForbidden
 
 
 def skip_reason(error):
-    """Returns None unless `error` means that a tool is missing."""
+    """Returns None unless `error` means that a tool is missing, or cannot work."""
+    if isinstance(error, TracingForbidden):
+        return 'this system forbids ptrace'
     if isinstance(error, ModuleNotFoundError) and error.name in MODULES:
         return f'needs the Python module {error.name}: run scripts/setup --test'
     if isinstance(error, FileNotFoundError):
@@ -47,7 +56,7 @@ def main():
         else:
             sys.path.insert(0, os.path.dirname(os.path.abspath(sys.argv[0])))
             runpy.run_path(sys.argv[0], run_name='__main__')
-    except (ModuleNotFoundError, FileNotFoundError) as error:
+    except (ModuleNotFoundError, FileNotFoundError, TracingForbidden) as error:
         if not (reason := skip_reason(error)):
             raise
         print(f'1..0 # SKIP {reason}')

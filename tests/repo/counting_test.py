@@ -105,3 +105,11 @@ def test_only_a_missing_tool_is_a_skip(tmp_path, runner, source, missing):
 def test_missing_pytest_is_a_skip():
     output = run(sys.executable, '-ES', optional_tools.__file__, '-m', 'pytest').stdout  # without site-packages
     assert output.startswith('1..0 # SKIP needs the Python module pytest')
+
+
+@pytest.mark.parametrize('strace, counts', [('exit 0', (0, 1, 0)), ('exit 1', (0, 0, 1))])
+def test_skip_for_forbidden_tracing_needs_that(project, tmp_path, monkeypatch, strace, counts):
+    (tmp_path / 'strace').write_text(f'#!/bin/sh\n{strace}\n')
+    (tmp_path / 'strace').chmod(0o755)
+    monkeypatch.setenv('PATH', str(tmp_path), prepend=':')
+    test_tap_output(project, 'ok 1 - curl # SKIP this system forbids ptrace\n1..1\n', counts)

@@ -13,6 +13,7 @@ import signal
 import pytest
 
 from harness import ETCD_MODE, NATIVE, TIMING, b64, can_mount, run
+from optional_tools import require
 
 GOOD, BAD, NEWEST = ({'k': value} for value in ('good', 'bad', 'newest'))
 
@@ -281,6 +282,7 @@ def kill_at_each_rename(member, contents):
 
 
 def test_move_and_restore_survive_kills(member, snapshot):
+    require('strace')
     move_files_beside_member(member)
     kill_at_each_rename(member, BAD)
     restore(member, snapshot)

@@ -181,7 +181,7 @@ def test_datagrams_within_the_command_arrive(timed):
     timed('--', *PROGRAM, 'exchange_datagrams')
 
 
-def test_failure_names_a_server_that_the_private_network_lacks(sim, exact_clock):
+def test_exact_failure_names_a_server_that_the_private_network_lacks(sim, exact_clock):
     serve = 'serve', '--clock', 'exact', '--'
     assert 'no server at port 5432 of 127.0.0.1' in sim(*serve, *PROGRAM, 'connect', '127.0.0.1', 5432, code=1).stderr
     assert 'no server' not in sim(*serve, 'sh', '-c', '"$@"; true', 'sh', *PROGRAM, 'connect', '127.0.0.1', 5432).stderr
