@@ -29,11 +29,51 @@ std::vector<FaultRow> AllRows() {
   return rows;
 }
 
-std::string DescribeDuration(const Fault& fault) {
-  std::string text = fault.lasts == kForever ? "forever" : FormatTime(SimTime{} + fault.lasts);
-  if (fault.request.has_value()) {  // users paste these into commands
+std::string DescribeDuration(Duration lasts, bool omits_zeros) {
+  std::string text = lasts == kForever ? "forever" : FormatTime(SimTime{} + lasts);
+  if (omits_zeros) {
     text.erase(text.find_last_not_of('0') + 1);
     text.erase(text.find_last_not_of('.') + 1);
+  }
+  return text;
+}
+
+std::string FormatFault(const Fault& fault, bool is_for_user) {
+  const FaultRow& row = RowOf(fault.kind);
+  std::string text = row.name;
+  if (fault.cluster != 1) {
+    absl::StrAppend(&text, " cluster=", fault.cluster);
+  }
+  if (fault.to != 0) {
+    absl::StrAppend(&text, " to=", fault.to);
+  }
+  if (row.node) {
+    text += " node=" + (fault.node == kCurrentLeader  ? "leader"
+                        : fault.node == kCalledMember ? "called"
+                                                      : std::to_string(fault.node));
+  }
+  if (row.client) {
+    text += " client=" + std::to_string(fault.client);
+  }
+  if (row.peer) {
+    text += " peer=" + std::to_string(fault.peer);
+  }
+  if (row.group) {
+    text += " group=" + absl::StrJoin(MembersOf(fault.group), ",");
+  }
+  if (row.lasts && !(row.may_omit_duration && fault.lasts == Duration())) {
+    text += " for=" + DescribeDuration(fault.lasts, is_for_user || fault.request.has_value());
+  }
+  if (row.amount.name != nullptr && !(row.amount.is_optional && fault.amount == 0)) {
+    text += std::string(" ") + row.amount.name + "=" + std::to_string(fault.amount);
+  }
+  if (fault.trigger.has_value()) {
+    text += (fault.targets_trigger_node ? " where=" : " when=") + NameInPlans(*fault.trigger);
+  }
+  if (const std::optional<RequestTrigger>& request = fault.request) {
+    absl::StrAppend(&text, " ", DescribeRequests(*request), " nth=", request->nth,
+                    request->prefix.empty() ? "" : " prefix=", EscapedWord(request->prefix),
+                    request->after ? std::string(" after=") + RowOf(*request->after).name : "");
   }
   return text;
 }
@@ -68,45 +108,8 @@ std::string DescribeRequests(const RequestTrigger& trigger) {
                       trigger.key.empty() ? "" : " key=", EscapedWord(trigger.key));
 }
 
-std::string Describe(const Fault& fault) {
-  const FaultRow& row = RowOf(fault.kind);
-  std::string text = row.name;
-  if (fault.cluster != 1) {
-    absl::StrAppend(&text, " cluster=", fault.cluster);
-  }
-  if (fault.to != 0) {
-    absl::StrAppend(&text, " to=", fault.to);
-  }
-  if (row.node) {
-    text += " node=" + (fault.node == kCurrentLeader  ? "leader"
-                        : fault.node == kCalledMember ? "called"
-                                                      : std::to_string(fault.node));
-  }
-  if (row.client) {
-    text += " client=" + std::to_string(fault.client);
-  }
-  if (row.peer) {
-    text += " peer=" + std::to_string(fault.peer);
-  }
-  if (row.group) {
-    text += " group=" + absl::StrJoin(MembersOf(fault.group), ",");
-  }
-  if (row.lasts && !(row.may_omit_duration && fault.lasts == Duration())) {
-    text += " for=" + DescribeDuration(fault);
-  }
-  if (row.amount.name != nullptr && !(row.amount.is_optional && fault.amount == 0)) {
-    text += std::string(" ") + row.amount.name + "=" + std::to_string(fault.amount);
-  }
-  if (fault.trigger.has_value()) {
-    text += (fault.targets_trigger_node ? " where=" : " when=") + NameInPlans(*fault.trigger);
-  }
-  if (const std::optional<RequestTrigger>& request = fault.request) {
-    absl::StrAppend(&text, " ", DescribeRequests(*request), " nth=", request->nth,
-                    request->prefix.empty() ? "" : " prefix=", EscapedWord(request->prefix),
-                    request->after ? std::string(" after=") + RowOf(*request->after).name : "");
-  }
-  return text;
-}
+std::string Describe(const Fault& fault) { return FormatFault(fault, /*is_for_user=*/false); }
+std::string DescribeForUser(const Fault& fault) { return FormatFault(fault, /*is_for_user=*/true); }
 
 bool SuitsDeployedCluster(const FaultRow& row) {
   return !row.corrupts_files && !row.is_beyond_model && !row.only_in_scenarios && !row.is_drill;

@@ -104,6 +104,8 @@ std::string EscapedWord(const std::string& bytes);
 std::string DescribeRequests(const RequestTrigger& trigger);
 // Formats the fault as in a plan, without its time.
 std::string Describe(const Fault& fault);
+// The same without trailing zeros, for messages and command lines about an external program.
+std::string DescribeForUser(const Fault& fault);
 
 // Whether a fault of the plan may corrupt or remove a node's files.
 bool MayLoseFiles(const Plan& plan);

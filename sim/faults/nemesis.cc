@@ -99,7 +99,7 @@ std::size_t Nemesis::Begin(const Fault& fault) {
                              Describe(fault) + (drawn ? ", which is " + NodeName(active.id) : "")));
   }
   if (targets_.plan.settings.serves_program) {
-    targets_.program.FaultBegins(fault, Describe(fault));
+    targets_.program.FaultBegins(fault, DescribeForUser(fault));
   }
   trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | active.id.value);
   causes_.Begin(Cause::kFault);

@@ -209,8 +209,10 @@ void PrintDoubtfulSeeds(const HuntRecord& record, const HuntOptions& options,
                         const std::string& program, std::string& text) {
   if (!record.pending.empty()) {
     absl::StrAppendFormat(
-        &text, "warning: %s passed while a fault was pending, which does not count as tried; %s\n",
-        Counted(record.pending.size(), "seed"), kSettleAdvice);
+        &text,
+        "warning: %s passed while a fault was pending, which does not count as tried; the last "
+        "assertions must follow a `lockstep-sim settle` that succeeds\n",
+        Counted(record.pending.size(), "seed"));
   }
   const std::vector<HuntFailure> excused = record.ExcusedByStarvation();
   if (!record.starved.empty()) {

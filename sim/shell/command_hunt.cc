@@ -188,7 +188,7 @@ class CommandSubject final : public ExternalSubject {
                   : " --clock virtual";
     }
     for (const Fault& fault : faults) {
-      line += " --fault " + ShellQuoted(Describe(fault));
+      line += " --fault " + ShellQuoted(DescribeForUser(fault));
     }
     const auto add = [&line](bool is_needed, const auto&... words) {
       if (is_needed) {

@@ -97,7 +97,7 @@ LiveResult Merge(const Plan& plan, LiveResult command, const std::set<fs::path>&
   command.run = merged.run;
   command.run.notices.pending = std::move(pending);
   for (const Fault& fault : journals.empty() ? plan.faults : std::vector<Fault>()) {
-    command.run.notices.unused.push_back({Describe(fault), "the command started no etcd"});
+    command.run.notices.unused.push_back({DescribeForUser(fault), "the command started no etcd"});
   }
   WithdrawUnused(log, merged.log, &command.run);
   command.run.faults = faults;

@@ -45,7 +45,7 @@ std::vector<FaultNotice> GeneratedAmong(std::vector<FaultNotice> unused,
                                         const std::vector<Fault>& generated) {
   std::erase_if(unused, [&](const FaultNotice& notice) {
     return std::ranges::none_of(
-        generated, [&](const Fault& fault) { return Describe(fault) == notice.fault; });
+        generated, [&](const Fault& fault) { return DescribeForUser(fault) == notice.fault; });
   });
   return unused;
 }
@@ -54,7 +54,7 @@ std::vector<FaultNotice> GeneratedAmong(std::vector<FaultNotice> unused,
 std::vector<FaultNotice> GivenAmong(std::vector<FaultNotice> unused,
                                     const std::vector<Fault>& generated) {
   for (const Fault& fault : generated) {
-    if (const auto found = std::ranges::find(unused, Describe(fault), &FaultNotice::fault);
+    if (const auto found = std::ranges::find(unused, DescribeForUser(fault), &FaultNotice::fault);
         found != unused.end()) {
       unused.erase(found);
     }
@@ -64,8 +64,8 @@ std::vector<FaultNotice> GivenAmong(std::vector<FaultNotice> unused,
 
 std::vector<Fault> BegunFaults(std::vector<Fault> faults, const Failure& failure) {
   std::string text = failure.text;
-  std::erase_if(faults,
-                [&text](const Fault& fault) { return RemoveWarning(Describe(fault), &text); });
+  std::erase_if(
+      faults, [&text](const Fault& fault) { return RemoveWarning(DescribeForUser(fault), &text); });
   return faults;
 }
 

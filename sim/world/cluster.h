@@ -200,7 +200,8 @@ class Cluster : private ProcedureRunner {
   const std::unique_ptr<Buggifier> buggifier_;
 
   std::uint64_t program_inputs_ = 0;
-  std::vector<Fault> injected_;  // by the program
+  std::vector<Fault> injected_;     // by the program
+  bool has_called_settle_ = false;  // since the last of those
   FaultNotices notices_;
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;

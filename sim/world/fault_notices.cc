@@ -8,8 +8,8 @@ std::vector<std::string> FaultNotices::Warnings() const {
   std::vector<std::string> lines;
   lines.reserve(pending.size() + unused.size());
   for (const FaultNotice& notice : pending) {
-    lines.push_back(absl::StrCat("the fault '", notice.fault,
-                                 "' was pending at the end: ", notice.reason, "; ", kSettleAdvice));
+    lines.push_back(
+        absl::StrCat("the fault '", notice.fault, "' was pending at the end: ", notice.reason));
   }
   for (const FaultNotice& notice : unused) {
     lines.push_back(NeverBegan(notice.fault) + notice.reason);

@@ -9,11 +9,8 @@
 
 namespace lockstep::sim {
 
-inline constexpr char kSettleAdvice[] =
-    "call `lockstep-sim settle`, or wait longer, before the last assertions";
-
 struct FaultNotice {
-  std::string fault;  // as in a plan
+  std::string fault;  // from DescribeForUser()
   std::string reason;
 };
 

@@ -100,7 +100,7 @@ def test_lease_that_lost_a_keep_alive_must_expire_or_be_renewed(serve, settle, r
 
 def test_command(serve, sim):
     cluster = serve('--fault', 'crash node=1 for=3600')
-    assert "within 0.1 s: the fault 'crash node=1 for=3600.000000' is pending" in sim(
+    assert "within 0.1 s: the fault 'crash node=1 for=3600' is pending" in sim(
         'settle', '100ms', '--url', cluster.url, code=2).stderr
     assert 'expected a duration' in sim('settle', 'soon', '--url', cluster.url, code=2).stderr
     cluster.control('heal')
@@ -110,4 +110,4 @@ def test_command(serve, sim):
 def test_timeout_names_what_settle_waits_for(sim, simulator):
     error = sim('serve', '--timeout', '3s', '--fault', 'crash node=1 for=3600', '--', simulator, 'settle',
                 code=124).stderr
-    assert "settle was still waiting, because the fault 'crash node=1 for=3600.000000' is pending" in error
+    assert "settle was still waiting, because the fault 'crash node=1 for=3600' is pending" in error

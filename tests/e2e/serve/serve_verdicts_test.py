@@ -44,8 +44,8 @@ def script(sim):
 
 @pytest.mark.parametrize('code', [0, 1])
 @pytest.mark.parametrize('fault, text, reason', [
-    ('delay-request for=600.000000', 'put -m 1', 'its delayed request had not arrived'),
-    ('crash node=3 for=600.000000', 'true', 'it was still in effect'),
+    ('delay-request for=600', 'put -m 1', 'its delayed request had not arrived'),
+    ('crash node=3 for=600', 'true', 'it was still in effect'),
     ('withhold-keep-alives for=forever rank=1', '''call lease/grant '{"TTL":600}'; put''',
      'its lease had not expired')])
 def test_pending_fault_is_named_also_in_a_replay(script, sim, fault, text, reason, code):
@@ -62,10 +62,18 @@ def test_fault_that_has_ended_is_not_pending(script, fault, text):
     assert 'warning' not in script('serve', text, fault).stderr
 
 
+@pytest.mark.parametrize('text, advice', [
+    ('! control settle 100ms', '`settle` did not succeed'),
+    ('control heal; control settle; control inject "crash node=2 for=600"', 'call `lockstep-sim settle`')])
+def test_advice_knows_whether_settle_has_failed(script, text, advice):
+    error = script('serve', text, 'crash node=3 for=600').stderr
+    assert re.findall('still in effect; ([^:,]*)', error) == [advice] and 'fault: crash node=3 for=600\n' in error
+
+
 def test_stand_in_reports_the_pending_fault_of_any_cluster(script):
     error = script('serve --stand-in', f'{START_ETCD} put -m 1; kill $!; wait; {START_ETCD} get',
                    'delay-request for=600').stderr
-    assert "'delay-request for=600.000000' was pending" in error and 'never began' not in error
+    assert "'delay-request for=600' was pending" in error and 'never began' not in error
 
 
 def test_stand_in_knows_the_time_after_its_last_request(script):
@@ -97,7 +105,7 @@ def test_unused_fault_fails_serve(script, text, fault, reason):
 def test_unused_fault_of_a_plan_or_injection_fails_serve(script, tmp_path):
     (tmp_path / 'plan').write_text('lockstep-plan 1\nseed 1\nprogram\nat 999 crash node=1 for=1\n')
     error = script('serve --plan plan', 'control inject lose-request', code=1).stderr
-    assert "for=1.000000' never began: the run ended before" in error and "'lose-request' never began" in error
+    assert "for=1' never began: the run ended before" in error and "'lose-request' never began" in error
 
 
 def test_unused_fault_also_fails_the_replay(script, sim):
