@@ -123,7 +123,7 @@ def test_invalid_seeds(sim, arguments, message):
 def test_stop_with_stdin(sim, simulator):
     command = 'serve', '--stop-with-stdin', '--', 'sh', '-c', 'cat; echo started; sleep 600'
     with subprocess.Popen([simulator, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        assert process.stdout.readline() == b'started\n'
+        assert process.stdin and process.stdout and process.stdout.readline() == b'started\n'
         process.stdin.close()
         assert process.wait(60) == 128 + signal.SIGTERM
     assert sim(*command, code=None).returncode in (-signal.SIGTERM, 128 + signal.SIGTERM), 'closed from the start'

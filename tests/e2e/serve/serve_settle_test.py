@@ -1,7 +1,9 @@
 """`lockstep-sim settle`. The tests advance the clock while it waits, so that they need not wait themselves."""
 
+import queue
 import re
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -27,6 +29,14 @@ def register(client, key, ttl=100):
     lease = client('LeaseGrant', TTL=ttl).ID
     client('Put', key=key, lease=lease)
     return lease
+
+
+def abandon_lease(cluster, ttl, lease=7):
+    """Grants a lease on a connection that is then closed."""
+    body = b'{"ID":%d,"TTL":%d}' % (lease, ttl)
+    with socket.create_connection(('127.0.0.1', cluster[1].client_port)) as connection:
+        connection.sendall(b'POST /v3/lease/grant HTTP/1.0\r\nContent-Length: %d\r\n\r\n%s' % (len(body), body))
+        assert b'"TTL":"%d"' % ttl in connection.makefile('rb').read()
 
 
 def test_waits_for_a_delayed_request_and_replays(serve, settle, tmp_path):
@@ -56,6 +66,12 @@ def test_every_member_serves_afterwards(serve, fault):
     assert 'warning' not in cluster.finish()
 
 
+def test_waits_for_a_member_that_has_just_restarted(sim, simulator, virtual_clock):
+    error = sim('serve', '--clock', 'virtual', '--fault', 'crash node=3 for=forever', '--', simulator, 'settle', '1ms',
+                code=2).stderr
+    assert re.search(r'within 0.001 s: member \w+ does not serve', error)
+
+
 def test_keep_alives_stay_withheld_until_the_lease_has_expired(serve, settle):
     cluster = serve('--fault', 'withhold-keep-alives for=forever on=Lease.LeaseKeepAlive')
     client = Client(cluster[1], wait=False)
@@ -74,9 +90,7 @@ def test_waits_only_for_the_lease_of_a_client_that_has_left(serve, settle):
     register(client, b'connected', ttl=200)
     cluster[1].put('outlasts the test', lease=cluster[1].call('lease/grant', {'TTL': 3600})['ID'])
     cluster.control('settle')
-    with socket.create_connection(('127.0.0.1', cluster[1].client_port)) as connection:
-        connection.sendall(b'POST /v3/lease/grant HTTP/1.0\r\nContent-Length: 18\r\n\r\n{"ID":7,"TTL":100}')
-        assert b'"TTL":"100"' in connection.makefile('rb').read()
+    abandon_lease(cluster, 100)
     cluster[1].put('left', lease=7)
     settled = settle(cluster)
     cluster.control('advance', '101s')
@@ -96,6 +110,54 @@ def test_lease_that_lost_a_keep_alive_must_expire_or_be_renewed(serve, settle, r
     else:
         cluster.control('advance', '101s')
     assert settled.result() == {} and list(cluster[1].contents()) == ['k'] * renews
+
+
+def test_longer_limit_waits_for_a_longer_lease(serve):
+    cluster = serve()
+    abandon_lease(cluster, 3600)
+    cluster.control('settle', '1h')
+    with ThreadPoolExecutor() as pool:
+        settled = pool.submit(cluster.control, 'settle', '2h')
+        cluster.control('settle')
+        cluster.control('settle')
+        was_waiting = not settled.done()
+        cluster.control('advance', '3601s')
+        assert was_waiting and settled.result() == {}
+
+
+def test_lease_that_is_granted_after_the_faults_is_not_awaited(serve, settle):
+    cluster = serve()
+    abandon_lease(cluster, 100)
+    settled = settle(cluster)
+    abandon_lease(cluster, 250, lease=8)
+    cluster.control('advance', '101s')
+    assert settled.result(10) == {}
+
+
+@pytest.mark.parametrize('has_fault', [False, True])
+def test_silent_holder_has_abandoned_its_lease_only_after_a_fault(serve, has_fault):
+    cluster = serve()
+    client = Client(cluster[1], wait=False)
+    requests: queue.Queue = queue.Queue()
+    requests.put({'ID': register(client, b'k')})
+    stream = client.method('LeaseKeepAlive', kind='stream_stream')(iter(requests.get, None))
+    try:
+        next(stream)
+        if has_fault:
+            cluster.inject('slow-disk node=2 for=0.01 by_us=1')
+        cluster.control('settle', '10s')
+        cluster.control('advance', '60s')
+        response = cluster.control('settle', '1s', status=400 if has_fault else 200)
+        assert ('neither expired nor been renewed' in response.get('error', '')) == has_fault
+    finally:
+        requests.put(None)
+
+
+def test_leaves_time_for_events_to_reach_the_program(serve):
+    cluster = serve()
+    start = time.monotonic()
+    cluster.control('settle')
+    assert time.monotonic() - start >= 0.14
 
 
 def test_command(serve, sim):

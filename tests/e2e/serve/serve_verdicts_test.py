@@ -76,6 +76,12 @@ def test_stand_in_reports_the_pending_fault_of_any_cluster(script):
     assert "'delay-request for=600' was pending" in error and 'never began' not in error
 
 
+def test_stand_in_reports_the_pending_faults_of_all_clusters(script):
+    error = script('serve --stand-in', f'{START_ETCD} put; kill $!; wait; {START_ETCD} put',
+                   'slow-disk node=1 for=600 by_us=1').stderr
+    assert error.count('was pending') == 2
+
+
 def test_stand_in_knows_the_time_after_its_last_request(script):
     text = f'{START_ETCD} put; sleep 0.5'
     assert 'warning' not in script('serve --stand-in', text, 'break-watch for=0.3 on=write').stderr
@@ -88,6 +94,11 @@ def test_seed_with_a_pending_fault_is_not_tried(script, ending, pending):
     call, = summary['calls']
     assert (len(summary['pending_seeds']), len(call['pending']), len(call['tried'])) == (pending, pending, 1 - pending)
     assert bool(re.search(r'0 of 1 tried.*\nwarning: 1 seed passed while .* settle', result.stderr)) == bool(pending)
+
+
+def test_default_timeout_lets_settle_outlast_the_longest_lease(script, virtual_clock):
+    text = '''call lease/grant '{"ID":7,"TTL":200}'; call lease/revoke '{"ID":7}'; put || sleep 250; control settle'''
+    script('hunt --clock virtual --faults none --seeds 1 --no-shrink', text, 'lose-request on=KV.Put')
 
 
 # ---- Unused faults
@@ -141,6 +152,23 @@ def test_fault_that_a_restore_has_dropped_was_used(script):
     assert 'never began' not in script('serve', text, 'lose-request on=read').stderr
 
 
+def test_failure_is_repeated_with_the_fault_that_a_restore_has_dropped(script):
+    text = 'put; get && exit; put; put; put; control inject "restore-backup for=0 revisions=100"; control settle; false'
+    output = script('hunt --faults none --seeds 1 --no-shrink', text, 'lose-request on=read', code=1).stdout
+    assert 'never began' not in output and "serve --fault 'lose-request on=read" in output
+
+
+def test_fault_that_settle_has_canceled_does_not_return_with_a_restore(script):
+    text = '''put; put; put; control settle; control inject "restore-backup for=0 revisions=100"
+        until get; do sleep 0.1; done'''
+    assert 'heal or settle canceled it' in script('serve', text, 'lose-request on=read', code=1).stderr
+
+
+def test_faults_may_begin_in_different_clusters_of_the_stand_in(script):
+    text = f'{START_ETCD} ! get; kill $!; wait; {START_ETCD} ! put'
+    assert 'never began' not in script('serve --stand-in', text, 'lose-request on=read', 'lose-request on=write').stderr
+
+
 @pytest.mark.parametrize('text, faults', [('get', ['lose-request']), ('get; control inject lose-request', [])])
 def test_hunt_refuses_a_fault_that_is_unused_alone(script, text, faults):
     error = script('hunt --seeds 1', text, *faults, code=2).stderr
@@ -167,6 +195,10 @@ def test_generated_fault_may_divert_the_program_from_a_given_one(script, code):
     ('stall; put; false', 1, False)])
 def test_stall_is_reported_with_a_failure_unless_it_precedes_the_first_call(script, text, code, is_starved):
     assert (STARVED in script('serve', text, code=code).stderr) == is_starved
+
+
+def test_stall_is_reported_with_the_stand_in(script):
+    assert STARVED in script('serve --stand-in', f'{START_ETCD} put; stall; false', code=1).stderr
 
 
 def test_waiting_for_a_processor_is_reported(script):
@@ -206,6 +238,23 @@ def test_failure_on_a_host_that_stays_busy_is_reported(script, tmp_path):
     output = script('hunt --faults lose-request --seeds 1 --no-shrink', text, code=1).stdout
     assert f'warning: {STARVED}' in output.partition('broken: ')[2] and (tmp_path / 'runs').read_text() == '\n' * 3
     assert '0 passed and 1 failed' in output and 'may be flaky' not in output
+
+
+def test_last_repeat_of_a_starved_seed_runs_alone(script, tmp_path):
+    """Each seed loses another put, and only the first one fails. The others would outlast its three runs."""
+    text = '''fail() { echo begin >> log; stall; echo end >> log; exit 1; }
+        for key in a b c d e f g h i j k; do
+            call kv/put "{\\"key\\":\\"$(printf $key | base64)\\"}" ||
+                { ln -s $key first 2>/dev/null; test $(readlink first) != $key || fail; }
+        done
+        sleep 0.5; echo other >> log'''
+    script('hunt --faults lose-request --seeds 11 --jobs 2 --no-shrink', text, code=1)
+    assert (tmp_path / 'log').read_text().rpartition('begin\n')[2].startswith('end')
+
+
+def test_shrinking_repeats_a_starved_failure(script):
+    text = 'put || { echo >> runs; test $(wc -l < runs) = 5 && stall; exit 1; }'
+    assert 'failed in 10 of 10 runs:' in script('hunt --faults lose-request --seeds 1 --jobs 1', text, code=1).stdout
 
 
 def test_shrinking_ignores_starved_failures(script):
