@@ -101,8 +101,12 @@ void ReplaceWithNewMember(ActiveFault& active) {
   }
 }
 
+constexpr FaultRow::Amount kAddedRevisions = {
+    .name = "revisions", .max = 1000, .is_optional = true};
+
 void CompactAndRelease(ActiveFault& active) {
-  SubmitToLeader(active, kv::Compact{active.targets.judge.reference().revision()});
+  const Revision revision{active.targets.judge.reference().revision().value + active.Count()};
+  SubmitToLeader(active, kv::Compact{.revision = revision, .advances = active.Count() != 0});
   ReleaseRequests(active);
 }
 
@@ -137,13 +141,18 @@ const std::vector<FaultRow>& ProgramFaultRows() {
   static const std::vector<FaultRow> rows = {
       {.kind = FaultKind::kLoseResponse,
        .name = "lose-response",
-       .help = "The request takes effect, but fails with `etcdserver: request timed out`, at once "
-               "or when the fault ends. A watch stream breaks instead.",
+       .help =
+           "The request takes effect, but fails with `etcdserver: request timed out`, at once "
+           "or when the fault ends. A watch stream breaks instead. A stream first delivers `skip` "
+           "responses, so with `skip=1` a watch is created, and loses its first events.",
        .lasts = true,
        .may_omit_duration = true,
+       .amount = {.name = "skip", .max = kMany, .is_optional = true},
        .needs_request = true,
        .begin =
-           [](ActiveFault& active) { active.targets.program.LoseResponse(DelayOfError(active)); },
+           [](ActiveFault& active) {
+             active.targets.program.LoseResponse(DelayOfError(active), active.Count());
+           },
        .end = ReleaseRequests},
       {.kind = FaultKind::kLoseRequest,
        .name = "lose-request",
@@ -170,14 +179,18 @@ const std::vector<FaultRow>& ProgramFaultRows() {
       {.kind = FaultKind::kCompactWatch,
        .name = "compact-watch",
        .help = "Likewise, and the history is compacted at the end. After two writes meanwhile, no "
-               "watch can resume.",
+               "watch can resume. The revision first advances by `revisions`, as if other programs "
+               "had written.",
        .lasts = true,
+       .amount = kAddedRevisions,
        .begin = BreakWatches,
        .end = CompactAndRelease},
       {.kind = FaultKind::kCompact,
        .name = "compact",
-       .help = "The request waits until the fault ends, when the history is compacted.",
+       .help =
+           "The request waits until the fault ends, when the history is compacted in the same way.",
        .lasts = true,
+       .amount = kAddedRevisions,
        .begin = HoldRequest,
        .end = CompactAndRelease},
       {.kind = FaultKind::kExpireLease,

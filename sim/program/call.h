@@ -53,7 +53,8 @@ struct Program::Call {
   bool closes = false;                // after those
   std::set<std::size_t> holds;        // by fault number
   std::int64_t lease = 0;             // that its latest request names
-  bool loses_response = false;
+  bool reuses_token = false;          // an earlier call had the same one
+  std::optional<std::uint64_t> responses_before_loss;
   std::optional<std::size_t>
       fails_after;       // the fault at whose end a lost request or response is reported
   bool is_lost = false;  // it only waits for that

@@ -85,7 +85,7 @@ void Program::Begin(const ProgramInput& input) {
     ++open_watch_streams_;
   }
   if (const std::string token = call.token(); !token.empty()) {
-    tokens_.insert(token);
+    call.reuses_token = !tokens_.insert(token).second;
   }
   if (world_.recorder.on()) {
     world_.recorder.Called(
@@ -144,7 +144,10 @@ RequestInfo Program::Observe(Call& call, const std::string& request) {
 }
 
 void Program::Pump(Call& call) {
-  if (!call.holds.empty()) {
+  // A fault at the first request of a stream may yet expire its token.
+  const bool awaits_request =
+      call.reuses_token && !call.has_started && call.requests.empty() && !call.closes;
+  if (!call.holds.empty() || awaits_request) {
     return;
   }
   if (!std::exchange(call.has_started, true)) {
@@ -164,8 +167,10 @@ void Program::Pump(Call& call) {
 void Program::Run(Call& call) {
   const ProgramInput& head = call.head;
   net::CallParameters parameters{.headers = head.headers};
+  // Go's client logs in for each stream. Such a token would not expire before its stream has opened.
+  const bool may_expire = call.is_unary() || call.reuses_token;
   for (auto& [name, value] : parameters.headers) {
-    value = name == "token" && expired_tokens_.contains(value) ? "expired" : value;
+    value = name == "token" && may_expire && expired_tokens_.contains(value) ? "expired" : value;
   }
   parameters.headers.emplace_back(kCommonNameHeader, kNoCertificate);
   if (head.timeout != Duration()) {
@@ -194,10 +199,15 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
   if (call.has_ended) {
     return EraseSoon(call);
   }
-  if (response.has_value() && call.loses_response && (call.is_unary() || call.requests.empty())) {
-    response.reset();
-    end = call.LossStatus();
-    call.is_lost = call.fails_after.has_value();
+  if (std::optional<std::uint64_t>& left = call.responses_before_loss;
+      response.has_value() && left.has_value() && (call.is_unary() || call.requests.empty())) {
+    if (*left > 0) {
+      --*left;
+    } else {
+      response.reset();
+      end = call.LossStatus();
+      call.is_lost = call.fails_after.has_value();
+    }
   }
   if (call.is_lost && (!end || end->ok() || end->text == call.LossStatus().text)) {
     return;

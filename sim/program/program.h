@@ -99,7 +99,7 @@ class Program {
 
   // `fault` is always a fault's number. These two fail the call at once, or else at Release(*fault).
   void LoseRequest(std::optional<std::size_t> fault);
-  void LoseResponse(std::optional<std::size_t> fault);
+  void LoseResponse(std::optional<std::size_t> fault, std::uint64_t skip);
   // Keeps the request from the cluster until Release(fault).
   void HoldRequest(std::size_t fault);
   // Holds each stream on which a keep-alive for `lease` arrives, beginning with the request.

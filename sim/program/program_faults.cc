@@ -133,8 +133,8 @@ void Program::LoseRequest(std::optional<std::size_t> fault) {
   Deliver(*triggering_, {}, triggering_->LossStatus());
 }
 
-void Program::LoseResponse(std::optional<std::size_t> fault) {
-  triggering_->loses_response = true;
+void Program::LoseResponse(std::optional<std::size_t> fault, std::uint64_t skip) {
+  triggering_->responses_before_loss = triggering_->is_unary() ? 0 : skip;
   triggering_->fails_after = fault;
 }
 

@@ -99,6 +99,27 @@ def test_broken_watch(serve, fault, events, compacted):
     assert (len(response.events), response.compact_revision) == (events, compacted)
 
 
+def test_watch_breaks_after_its_creation(serve):
+    cluster = serve('--fault', 'lose-response skip=1 on=watch')
+    cluster[1].put('k')
+    watch = Client(cluster[1], wait=False).method('Watch', kind='stream_stream')
+    stream = watch(iter([{'create_request': {'key': b'k', 'start_revision': 2}}]), timeout=60)
+    assert next(stream).created
+    with pytest.raises(grpc.RpcError, match='UNAVAILABLE'):
+        next(stream)
+
+
+def test_compaction_after_added_revisions_cancels_only_a_later_watch(serve):
+    cluster = serve('--fault', 'compact for=0.01 revisions=2 on=watch nth=2')
+    watch = Client(cluster[1], wait=False).method('Watch', kind='stream_stream')
+    request = {'create_request': {'key': b'k', 'start_revision': 2}}
+    earlier = watch(iter([request]), timeout=60)
+    assert next(earlier).created
+    assert next(each for each in watch(iter([request]), timeout=60) if not each.created).compact_revision == 3
+    cluster[1].put('k')
+    assert [event.kv.mod_revision for event in next(earlier).events] == [4]
+
+
 def test_compact(serve):
     member = serve('--fault', 'compact for=0.01 on=read')[1]
     first, _ = member.put('k'), member.put('k')
@@ -221,6 +242,16 @@ def test_expire_token(serve):
     root = auth.log_in(member, 'root')
     assert [member.try_put('k', **root).get('message') for _ in range(3)] == [None, *[auth.INVALID_TOKEN] * 2]
     ok(member.try_put('k', **auth.log_in(member, 'root')))
+
+
+@pytest.mark.parametrize('was_used', [True, False])
+def test_token_expires_at_the_first_request_of_a_stream(serve, was_used):
+    member = auth.enable_auth(serve('--fault', 'expire-token on=watch')[1])
+    root = auth.log_in(member, 'root')
+    if was_used:
+        member.put('k', **root)
+    response = member.send('watch', {'create_request': KEY}, **root).getresponse()
+    assert (auth.INVALID_TOKEN.encode() in response.readline()) == was_used
 
 
 def test_no_space(serve):
