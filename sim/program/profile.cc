@@ -90,6 +90,8 @@ void CountRequests(const std::vector<SeenRequest>& run, CallSite* site) {
       continue;
     }
     ++nth;
+    site->timeout = std::max(site->timeout, request.timeout);
+    site->names_lease |= request.info.lease != 0;
     for (std::size_t i = 0; i < kPreconditionCount; ++i) {
       if (request.held.at(i)) {
         Include(nth, &site->spans.at(i));
@@ -175,6 +177,8 @@ std::string WriteProfile(const ProgramProfile& profile) {
                      {"key", absl::CEscape(site.trigger.key)},
                      {"prefix", absl::CEscape(site.trigger.prefix)},
                      {"kind", site.kind},
+                     {"timeout_ns", site.timeout.ns},
+                     {"names_lease", site.names_lease},
                      {"spans", SpansToJson(site.spans)},
                      {"lease_spans", SpansToJson(site.lease_spans)}});
   }
@@ -197,6 +201,8 @@ ProgramProfile ReadProfile(const std::string& text) {
                       .method = each.at("method"),
                       .key = UnescapedText(each.at("key"))};
       each.at("kind").get_to(site.kind);
+      site.timeout.ns = each.value("timeout_ns", std::int64_t{0});
+      site.names_lease = each.value("names_lease", false);
       for (std::size_t i = 0; i < kPreconditionCount; ++i) {
         site.spans.at(i) = SpanFromJson(each.at("spans").at(i));
       }

@@ -44,6 +44,8 @@ struct CallSite {
   RequestKind kind = RequestKind::kAny;
   std::array<Span, kPreconditionCount> spans = {};  // in which each precondition held
   std::vector<Span> lease_spans = {};  // in which at least 1, 2 and so on leases existed
+  Duration timeout = {};               // the longest; 0 if no request had a deadline
+  bool names_lease = false;
 };
 
 struct ProgramProfile {

@@ -89,11 +89,13 @@ class CommandSubject final : public ExternalSubject {
     for (const CallSite& site : profile_.sites) {
       CallCoverage call{.call = DescribeRequests(site.trigger)};
       for (std::uint64_t seed = 1; seed <= singles_.size(); ++seed) {
-        const Fault& fault = singles_[seed - 1];
+        const Fault& fault = singles_[seed - 1].fault;
+        RequestTrigger trigger = fault.request.value();
+        trigger.after.reset();
         const bool is_done = seed >= record.first_seed && seed < record.next_seed &&
                              !record.under_way.contains(seed) &&
                              (!hunt_.seed_list || hunt_.seed_list->Contains(seed));
-        if (DescribeRequests(fault.request.value()) == call.call) {
+        if (DescribeRequests(trigger) == call.call) {
           (!is_done                               ? call.untried
            : record.without_faults.contains(seed) ? call.not_triggered
            : record.pending.contains(seed)        ? call.pending
@@ -138,8 +140,11 @@ class CommandSubject final : public ExternalSubject {
 
  private:
   std::vector<Fault> GeneratedFor(std::uint64_t seed) const {
-    return seed >= 1 && seed <= singles_.size() ? std::vector{singles_[seed - 1]}
-                                                : DrawProgramFaults(seed, profile_, generation_);
+    if (seed < 1 || seed > singles_.size()) {
+      return DrawProgramFaults(seed, profile_, generation_);
+    }
+    const auto& [fault, cause] = singles_[seed - 1];
+    return cause.has_value() ? std::vector{*cause, fault} : std::vector{fault};
   }
 
   std::vector<Fault> FaultsOf(std::uint64_t seed) const {
@@ -223,7 +228,7 @@ class CommandSubject final : public ExternalSubject {
   const HuntOptions& hunt_;
   const std::string& program_;
   const ProgramPlanOptions generation_ = runner_.plan_options();
-  const std::vector<Fault> singles_ = SingleFaults(profile_, generation_);
+  const std::vector<SingleFault> singles_ = SingleFaults(profile_, generation_);
   const std::vector<Fault> given_ = GivenPlan(command_).faults;
 };
 

@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
+#include <map>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
 
@@ -14,8 +17,12 @@ constexpr Duration kBriefOutage = Milliseconds(300);
 constexpr Duration kShortOutage =
     Seconds(3);  // outlasts an election, and most delays between retries
 constexpr Duration kLongOutageMin = Seconds(6);
+// A long outage outlasts a TTL or a timeout by this much.
+constexpr Duration kOutageMargin = Seconds(2);
 constexpr Duration kEtcdRequestTimeout = Seconds(7);
 constexpr std::size_t kRecoveryFaultsMax = 12;
+// With these, a compaction passes the next revision of each watch, even if the program has written nothing.
+constexpr std::int64_t kRevisionsBeforeCompaction = 2;
 
 enum class OutageLength : std::uint8_t { kNone, kBrief, kShort, kLong, kLongest };
 enum class RecoveryRole : std::uint8_t {
@@ -81,7 +88,39 @@ const std::vector<FaultChoice>& FaultChoices() {
   return choices;
 }
 
+Duration Outlasting(Duration wait) { return Seconds((wait + kOutageMargin).ns / Seconds(1).ns); }
+
 bool IsKeepAlive(const CallSite& site) { return site.trigger.method == "Lease.LeaseKeepAlive"; }
+bool IsGrant(const CallSite& site) { return site.trigger.method == "Lease.LeaseGrant"; }
+bool IsLogin(const CallSite& site) { return site.trigger.method == "Auth.Authenticate"; }
+bool IsRead(const CallSite& site) { return site.kind == RequestKind::kRead; }
+bool IsWatch(const CallSite& site) { return site.kind == RequestKind::kWatch; }
+bool IsWrite(const CallSite& site) { return site.kind == RequestKind::kWrite; }
+bool IsLeasedWrite(const CallSite& site) { return IsWrite(site) && site.names_lease; }
+
+// A fault at a call by which programs recover from an earlier fault.
+struct RecoveryChoice {
+  FaultKind cause;
+  FaultKind kind;
+  bool (*is_recovery)(const CallSite& site);
+  std::int64_t skip = 0;
+  std::uint64_t nth = 1;
+};
+
+constexpr RecoveryChoice kRecoveryChoices[] = {
+    {FaultKind::kBreakWatch, FaultKind::kExpireToken, IsWatch},
+    {FaultKind::kBreakWatch, FaultKind::kLoseRequest, IsWatch},
+    {FaultKind::kBreakWatch, FaultKind::kLoseResponse, IsWatch, /*skip=*/1},
+    {FaultKind::kCompactWatch, FaultKind::kLoseRequest, IsRead},
+    // The first watch is canceled, and the second one follows the new list.
+    {FaultKind::kCompactWatch, FaultKind::kDelayRequest, IsWatch, /*skip=*/0, /*nth=*/2},
+    {FaultKind::kWithholdKeepAlives, FaultKind::kLoseRequest, IsGrant},
+    {FaultKind::kWithholdKeepAlives, FaultKind::kLoseRequest, IsLeasedWrite},
+    {FaultKind::kWithholdKeepAlives, FaultKind::kLoseResponse, IsLeasedWrite},
+    {FaultKind::kResetConnections, FaultKind::kLoseRequest, IsKeepAlive},
+    {FaultKind::kResetConnections, FaultKind::kExpireToken, IsKeepAlive},
+    {FaultKind::kExpireToken, FaultKind::kLoseRequest, IsLogin},
+};
 
 bool HasRank(FaultKind kind) {
   return kind == FaultKind::kWithholdKeepAlives || kind == FaultKind::kRevokeLease;
@@ -120,6 +159,50 @@ std::vector<FaultCandidate> WithRanks(const std::vector<FaultCandidate>& candida
   return all;
 }
 
+// Returns the site at which the program is most likely in its steady state, and feels the fault. A watch misses only
+// what is written.
+const CallSite* BusiestSite(const FaultCandidate& candidate) {
+  const FaultChoice& choice = *candidate.choice;
+  return *std::ranges::max_element(candidate.sites, {}, [&](const CallSite* site) {
+    const CallSite::Span& span = SpanOf(choice, *site, candidate.rank);
+    return std::pair(
+        choice.precondition == Precondition::kLease ? IsKeepAlive(*site) : IsWrite(*site),
+        span.last - span.first);
+  });
+}
+
+// Returns the most promising sites first. Candidates with different `offset`s begin at different sites.
+std::vector<const CallSite*> SitesInOrder(const FaultCandidate& candidate, std::size_t offset) {
+  const FaultChoice& choice = *candidate.choice;
+  // Programs set up first, so the last sites are the most interesting.
+  std::vector<const CallSite*> sites(candidate.sites.rbegin(), candidate.sites.rend());
+  // Only a test's setup manages users, and a read that loses its response might as well have lost its request.
+  const auto dull = std::stable_partition(sites.begin(), sites.end(), [&](const CallSite* site) {
+    return (IsLogin(*site) || !site->trigger.method.starts_with("Auth.")) &&
+           (choice.kind != FaultKind::kLoseResponse || !IsRead(*site));
+  });
+  if (const auto count = static_cast<std::size_t>(dull - sites.begin()); count != 0) {
+    std::rotate(sites.begin(), sites.begin() + static_cast<std::ptrdiff_t>(offset % count), dull);
+  }
+  if (choice.precondition == Precondition::kWatch ||
+      choice.kind == FaultKind::kWithholdKeepAlives) {
+    const auto busiest = std::ranges::find(sites, BusiestSite(candidate));
+    std::rotate(sites.begin(), busiest, busiest + 1);
+  }
+  return sites;
+}
+
+// A fault of one call tests other code at each site. One of a member has much the same effect at all of them.
+std::size_t RoundsBetweenSites(const FaultCandidate& candidate) {
+  using enum FaultKind;
+  constexpr std::array kOfOneCall = {kLoseResponse, kLoseRequest, kDelayRequest, kExpireToken,
+                                     kCompact};
+  if (std::ranges::count(kOfOneCall, candidate.choice->kind) != 0) {
+    return 1;
+  }
+  return candidate.choice->role == RecoveryRole::kForcesRecovery && candidate.rank == 0 ? 2 : 4;
+}
+
 class ProgramFaultGenerator {
  public:
   ProgramFaultGenerator(const ProgramProfile& profile, const ProgramPlanOptions& options)
@@ -137,19 +220,30 @@ class ProgramFaultGenerator {
     }
   }
 
-  std::vector<Fault> Singles() const {
-    const std::vector<FaultCandidate> candidates = WithRanks(candidates_);
-    std::vector<Fault> faults;
-    for (std::size_t round = 0; round < profile_.sites.size(); ++round) {
-      for (std::size_t i = 0; i < candidates.size(); ++i) {
-        const auto& [choice, sites, rank] = candidates[i];
-        if (round < sites.size()) {
-          // Programs set up first, so the last sites are the most interesting.
-          const CallSite& site = *sites[sites.size() - 1 - (round + i) % sites.size()];
-          const CallSite::Span& span = SpanOf(*choice, site, rank);
-          faults.push_back(Make(*choice, site, span.first + (span.last - span.first) / 3, rank));
-        }
+  std::vector<SingleFault> Singles() const {
+    std::multimap<std::size_t, SingleFault> by_round;
+    const auto add = [&by_round](const std::vector<SingleFault>& series, std::size_t interval) {
+      for (std::size_t i = 0; i < series.size(); ++i) {
+        by_round.emplace(i * interval, series[i]);
       }
+    };
+    const std::vector<FaultCandidate> candidates = WithRanks(candidates_);
+    for (std::size_t i = 0; i < candidates.size(); ++i) {
+      std::vector<SingleFault> series;
+      for (const CallSite* const site : SitesInOrder(candidates[i], i)) {
+        series.push_back({MakeSingle(*candidates[i].choice, *site, candidates[i].rank)});
+      }
+      add(series, RoundsBetweenSites(candidates[i]));
+    }
+    add(BreaksAfterCreation(), 1);
+    add(Timeouts(FaultKind::kLoseResponse), 1);
+    add(Timeouts(FaultKind::kDelayRequest), 2);
+    for (const RecoveryChoice& choice : kRecoveryChoices) {
+      add(DuringRecovery(choice), 2);
+    }
+    std::vector<SingleFault> faults;
+    for (const auto& [round, single] : by_round) {
+      faults.push_back(single);
     }
     return faults;
   }
@@ -196,9 +290,9 @@ class ProgramFaultGenerator {
   }
 
   Duration DurationOf(OutageLength length) const {
-    const Duration outlasting = Seconds((profile_.longest_wait + kOutageMargin).ns / Seconds(1).ns);
     const std::array durations = {Duration(), kBriefOutage, kShortOutage,
-                                  std::max(outlasting, kLongOutageMin), options_.outage_max};
+                                  std::max(Outlasting(profile_.longest_wait), kLongOutageMin),
+                                  options_.outage_max};
     return std::min(durations.at(static_cast<std::size_t>(length)), options_.outage_max);
   }
 
@@ -216,11 +310,77 @@ class ProgramFaultGenerator {
     if (choice.kind == FaultKind::kWithholdKeepAlives && IsKeepAlive(site)) {
       fault.lasts = kForever;  // until the lease has expired
     }
+    const bool compacts =
+        choice.kind == FaultKind::kCompact || choice.kind == FaultKind::kCompactWatch;
     fault.amount = choice.kind == FaultKind::kSlowDisk        ? 100'000
+                   : compacts                                 ? kRevisionsBeforeCompaction
                    : choice.kind == FaultKind::kStop          ? 1000
                    : choice.kind == FaultKind::kRestoreBackup ? 10
                                                               : static_cast<std::int64_t>(rank);
     return fault;
+  }
+
+  Fault MakeSingle(const FaultChoice& choice, const CallSite& site, std::size_t rank = 0) const {
+    const CallSite::Span& span = SpanOf(choice, site, rank);
+    return Make(choice, site, span.first + (span.last - span.first) / 3, rank);
+  }
+
+  const FaultCandidate* CandidateOf(FaultKind kind) const {
+    const auto found = std::ranges::find(
+        candidates_, kind, [](const FaultCandidate& each) { return each.choice->kind; });
+    return found == candidates_.end() ? nullptr : &*found;
+  }
+
+  // Returns a fault of `kind`, if that may be generated, at each site that `adapt` accepts.
+  std::vector<SingleFault> Variants(
+      FaultKind kind, const std::function<bool(const CallSite&, Fault&)>& adapt) const {
+    std::vector<SingleFault> faults;
+    if (const FaultCandidate* const candidate = CandidateOf(kind)) {
+      for (const CallSite* const site : SitesInOrder(*candidate, 0)) {
+        if (Fault fault = MakeSingle(*candidate->choice, *site); adapt(*site, fault)) {
+          faults.push_back({fault});
+        }
+      }
+    }
+    return faults;
+  }
+
+  std::vector<SingleFault> BreaksAfterCreation() const {
+    return Variants(FaultKind::kLoseResponse, [](const CallSite& site, Fault& fault) {
+      fault.amount = 1;
+      return IsWatch(site);
+    });
+  }
+
+  // A library may retry an error by itself, but must report that the deadline of a write has passed.
+  std::vector<SingleFault> Timeouts(FaultKind kind) const {
+    return Variants(kind, [this](const CallSite& site, Fault& fault) {
+      fault.lasts = Outlasting(site.timeout);
+      return IsWrite(site) && site.timeout != Duration() && fault.lasts <= options_.outage_max;
+    });
+  }
+
+  std::vector<SingleFault> DuringRecovery(const RecoveryChoice& choice) const {
+    const FaultCandidate* const first = CandidateOf(choice.cause);
+    if (first == nullptr) {
+      return {};
+    }
+    Fault cause = MakeSingle(*first->choice, *BusiestSite(*first));
+    if (choice.cause == FaultKind::kCompactWatch) {
+      cause.lasts =
+          DurationOf(OutageLength::kBrief);  // the program should still write while it recovers
+    }
+    std::vector<SingleFault> faults =
+        Variants(choice.kind, [&](const CallSite& site, Fault& fault) {
+          fault.amount = choice.skip;
+          fault.request.value().nth = choice.nth;
+          fault.request.value().after = choice.cause;
+          return choice.is_recovery(site);
+        });
+    for (SingleFault& single : faults) {
+      single.cause = cause;
+    }
+    return faults;
   }
 
   Fault DrawOne(const FaultCandidate& candidate, Random& random) const {
@@ -231,6 +391,9 @@ class ProgramFaultGenerator {
     const auto& [first, last] = SpanOf(choice, site, rank);
     // The last third stays quiet, so that the program can recover before its final checks.
     Fault fault = Make(choice, site, first + random.Below((last - first) * 2 / 3 + 1), rank);
+    if (choice.kind == FaultKind::kLoseResponse && IsWatch(site)) {
+      fault.amount = random.Between(0, 3);
+    }
     if (fault.node == kCalledMember && random.Chance(1, 3)) {
       fault.node = kCurrentLeader;
     }
@@ -315,14 +478,25 @@ std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramPlanOption
   return faults;
 }
 
-std::vector<Fault> SingleFaults(const ProgramProfile& profile, const ProgramPlanOptions& options) {
+std::vector<SingleFault> SingleFaults(const ProgramProfile& profile,
+                                      const ProgramPlanOptions& options) {
   return ProgramFaultGenerator(profile, options).Singles();
 }
 
 std::string NameOfSingleFault(const Fault& fault) {
-  std::string name(RowOf(fault.kind).name);
-  return HasRank(fault.kind) && fault.amount != 0 ? name + " rank=" + std::to_string(fault.amount)
-                                                  : name;
+  const FaultRow& row = RowOf(fault.kind);
+  const bool loses_response = fault.kind == FaultKind::kLoseResponse;
+  std::string name = row.name;
+  if ((loses_response || fault.kind == FaultKind::kDelayRequest) && fault.lasts > kBriefOutage) {
+    absl::StrAppend(&name, " for=", fault.lasts.ns / Seconds(1).ns);
+  }
+  if ((loses_response || HasRank(fault.kind)) && fault.amount != 0) {
+    absl::StrAppend(&name, " ", row.amount.name, "=", fault.amount);
+  }
+  if (const std::optional<FaultKind> after = fault.request.value().after) {
+    absl::StrAppend(&name, " after=", RowOf(*after).name);
+  }
+  return name;
 }
 
 std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramProfile& profile,

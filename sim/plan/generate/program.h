@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,9 +24,6 @@ enum class FaultGroup : std::uint8_t {
 };
 std::vector<FaultKind> GeneratedProgramFaults(FaultGroup group);
 
-// A long outage outlasts a TTL or a timeout by this much.
-inline constexpr Duration kOutageMargin = Seconds(2);
-
 struct ProgramPlanOptions {
   std::int64_t nodes = 3;
   std::vector<FaultKind> kinds = {};
@@ -40,11 +38,21 @@ Plan HealthyProgramPlan(std::int64_t nodes);
 // Returns the faults of a seed for a program whose calls are unknown.
 std::vector<Fault> DrawProgramFaults(std::uint64_t seed, const ProgramPlanOptions& options);
 
-// Returns one fault of each kind at each call site at which it can have an effect, and one more for each rank of a lease
-// where several leases exist. Any prefix of the result covers the kinds, the ranks and the sites evenly.
-std::vector<Fault> SingleFaults(const ProgramProfile& profile, const ProgramPlanOptions& options);
+// One fault at one call site.
+struct SingleFault {
+  Fault fault;
+  // If the call is to be part of a recovery: the earlier fault from which the program recovers.
+  std::optional<Fault> cause = {};
 
-// Distinguishes the single faults of one site: "crash", "revoke-lease rank=2".
+  friend bool operator==(const SingleFault&, const SingleFault&) = default;
+};
+
+// Returns each variant of each kind of fault at each call site at which it can have an effect. The result begins with
+// one site of each. After that, the kinds whose effect depends on the call get the most turns.
+std::vector<SingleFault> SingleFaults(const ProgramProfile& profile,
+                                      const ProgramPlanOptions& options);
+
+// Distinguishes the single faults of one site: "crash", "revoke-lease rank=2", "lose-request after=break-watch".
 std::string NameOfSingleFault(const Fault& fault);
 
 // Returns one fault, one with a second during the recovery from it, or several.

@@ -68,6 +68,18 @@ def test_second_fault_during_recovery_is_found_and_shrunk(hunt):
                      r'.* on=KV.Range key=config', output)
 
 
+def test_each_step_of_a_recovery_is_a_single_fault(hunt):
+    """After a compaction the script lists again, but only once."""
+    script = r"""watch() { curl -sNm 1 --noproxy '*' -d '{"create_request":{"key":"eA==","start_revision":2}}' \
+            "${LOCKSTEP_ENDPOINTS%%,*}/v3/watch"; }
+        until config; do :; done; watch | grep -q created; call kv/put '{"key":"eA=="}'
+        ! watch | grep -q compact_revision || config"""
+    output = hunt(script, '--faults compact-watch,lose-request --seeds 3 --start-seed 3 --no-shrink --probes --jobs 1',
+                  code=1).stdout
+    assert 'seed 3 FAILED' in output and '0 passed, 1 failed' in output
+    assert 'on=KV.Range key=config\n    tried: lose-request after=compact-watch' in output
+
+
 def test_first_failure_ends_the_other_runs(hunt):
     script = 'config || { touch waits; exec sleep 600; }; job || { until test -e waits; do sleep 0.1; done; false; }'
     assert '0 passed, 1 failed' in hunt(script, '--faults lose-request --seeds 2 --jobs 2 --no-shrink --timeout 500s',

@@ -77,15 +77,36 @@ ProgramProfile QueueProfile() {
   return ProfileOf({requests}, "");
 }
 
-std::vector<std::string> DescribeKind(const std::vector<Fault>& faults, FaultKind kind) {
+std::vector<std::string> DescribeKind(const std::vector<SingleFault>& faults, FaultKind kind) {
   std::vector<std::string> texts;
-  for (const Fault& fault : faults) {
-    if (fault.kind == kind) {
+  for (const auto& [fault, cause] : faults) {
+    if (fault.kind == kind && !cause.has_value()) {
       texts.push_back(Describe(fault));
     }
   }
   std::ranges::sort(texts);
   return texts;
+}
+
+// Sets up two users, and logs in. Then it lists, watches, registers a key with a lease, and puts six others.
+ProgramProfile AuthenticatedProfile() {
+  using enum RequestKind;
+  std::vector<SeenRequest> requests = {Seen("Auth.UserAdd", kAny, ""),
+                                       Seen("Auth.UserAdd", kAny, ""),
+                                       Seen("Auth.Authenticate", kAny, ""),
+                                       Seen("KV.Range", kRead, "job/"),
+                                       Seen("Watch.Watch", kWatch, "job/", true),
+                                       Seen("Lease.LeaseGrant", kLease, "", true),
+                                       Seen("KV.Put", kWrite, "svc", true, true)};
+  requests.back().info.lease = 7;
+  for (int i = 0; i < 6; ++i) {
+    requests.push_back(Seen("KV.Put", kWrite, "job/1", true, true));
+    requests.push_back(Seen("Lease.LeaseKeepAlive", kLease, "svc", true, true));
+  }
+  for (std::size_t i = 3; i < requests.size(); ++i) {
+    requests[i].held.back() = true;
+  }
+  return ProfileOf({requests}, "");
 }
 
 ProgramPlanOptions OptionsFor(FaultGroup group) { return {.kinds = GeneratedProgramFaults(group)}; }
@@ -121,18 +142,22 @@ TEST(ProgramProfile, SavedProfileGivesTheSameFaults) {
             SingleFaults(RegistryProfile(), options));
   EXPECT_EQ(SingleFaults(ReadProfile(WriteProfile(QueueProfile())), options),
             SingleFaults(QueueProfile(), options));
+  EXPECT_EQ(SingleFaults(ReadProfile(WriteProfile(AuthenticatedProfile())), options),
+            SingleFaults(AuthenticatedProfile(), options));
   EXPECT_THROW(ReadProfile("{}"), std::runtime_error);
 }
 
 TEST(ProgramFaults, SinglesMeetEachCallWhereTheyHaveAnEffect) {
   using Texts = std::vector<std::string>;
-  const std::vector<Fault> faults =
+  const std::vector<SingleFault> faults =
       SingleFaults(RegistryProfile(), OptionsFor(FaultGroup::kDefault));
   EXPECT_EQ(
       DescribeKind(faults, FaultKind::kLoseResponse),
-      (Texts{"lose-response on=KV.Put key=svc/* nth=4", "lose-response on=Lease.LeaseGrant nth=1",
+      (Texts{"lose-response for=4 on=KV.Put key=svc/* nth=4",
+             "lose-response on=KV.Put key=svc/* nth=4", "lose-response on=Lease.LeaseGrant nth=1",
              "lose-response on=Lease.LeaseKeepAlive key=svc/* nth=1",
-             "lose-response on=Watch.Watch key=svc/ nth=1"}));
+             "lose-response on=Watch.Watch key=svc/ nth=1",
+             "lose-response skip=1 on=Watch.Watch key=svc/ nth=1"}));
   EXPECT_EQ(DescribeKind(faults, FaultKind::kWithholdKeepAlives),
             (Texts{"withhold-keep-alives for=7 on=KV.Put key=svc/* nth=6",
                    "withhold-keep-alives for=forever on=Lease.LeaseKeepAlive key=svc/* nth=1"}));
@@ -142,17 +167,78 @@ TEST(ProgramFaults, SinglesMeetEachCallWhereTheyHaveAnEffect) {
   }
   std::set<FaultKind> all;
   std::set<FaultKind> early;
-  for (const Fault& fault : faults) {
-    all.insert(fault.kind);
+  for (const SingleFault& single : faults) {
+    all.insert(single.fault.kind);
   }
   for (std::size_t i = 0; i < all.size(); ++i) {
-    early.insert(faults[i].kind);
+    early.insert(faults[i].fault.kind);
   }
   EXPECT_EQ(early, all);
 }
 
+TEST(ProgramFaults, EachStepOfARecoveryMeetsAFaultEarly) {
+  std::vector<SingleFault> faults =
+      SingleFaults(AuthenticatedProfile(), OptionsFor(FaultGroup::kDefault));
+  faults.resize(35);
+  std::vector<std::string> steps;
+  std::set<std::string> causes;
+  for (const auto& [fault, cause] : faults) {
+    if (cause.has_value()) {
+      const RequestTrigger& trigger = fault.request.value();
+      steps.push_back(trigger.method + " " + trigger.key + ": " + NameOfSingleFault(fault));
+      causes.insert(Describe(*cause));
+    }
+  }
+  EXPECT_EQ(steps, (std::vector<std::string>{
+                       "Watch.Watch job/: expire-token after=break-watch",
+                       "Watch.Watch job/: lose-request after=break-watch",
+                       "Watch.Watch job/: lose-response skip=1 after=break-watch",
+                       "KV.Range job/: lose-request after=compact-watch",
+                       "Watch.Watch job/: delay-request after=compact-watch",
+                       "Lease.LeaseGrant : lose-request after=withhold-keep-alives",
+                       "KV.Put svc: lose-request after=withhold-keep-alives",
+                       "KV.Put svc: lose-response after=withhold-keep-alives",
+                       "Lease.LeaseKeepAlive svc: lose-request after=reset-connections",
+                       "Lease.LeaseKeepAlive svc: expire-token after=reset-connections",
+                       "Auth.Authenticate : lose-request after=expire-token"}));
+  EXPECT_EQ(causes, (std::set<std::string>{
+                        "break-watch for=3 on=KV.Put key=job/* nth=2",
+                        "compact-watch for=0.3 revisions=2 on=KV.Put key=job/* nth=2",
+                        "expire-token on=KV.Put key=job/* nth=2",
+                        "reset-connections on=KV.Put key=job/* nth=2",
+                        "withhold-keep-alives for=forever on=Lease.LeaseKeepAlive key=svc nth=2"}));
+}
+
+TEST(ProgramFaults, PromisingSitesComeFirst) {
+  const ProgramProfile profile = AuthenticatedProfile();
+  EXPECT_EQ(
+      SingleFaults(profile, {.kinds = {FaultKind::kBreakWatch}}).front().fault.request.value().key,
+      "job/*");
+  std::vector<SingleFault> faults = SingleFaults(profile, OptionsFor(FaultGroup::kDefault));
+  ASSERT_GT(faults.size(), 120U);
+  faults.resize(65);
+  for (const SingleFault& single : faults) {
+    EXPECT_NE(single.fault.request.value().method, "Auth.UserAdd") << Describe(single.fault);
+  }
+  EXPECT_GT(DescribeKind(faults, FaultKind::kLoseRequest).size(),
+            2 * DescribeKind(faults, FaultKind::kTransfer).size());
+}
+
+TEST(ProgramFaults, WritesOutlastTheirDeadlineWithinTheLongestOutage) {
+  ProgramPlanOptions options = {.kinds = {FaultKind::kDelayRequest}};
+  const auto count = [&options] {
+    return std::ranges::count(
+        SingleFaults(RegistryProfile(), options), "delay-request for=4",
+        [](const SingleFault& single) { return NameOfSingleFault(single.fault); });
+  };
+  EXPECT_EQ(count(), 1);
+  options.outage_max = Seconds(3);
+  EXPECT_EQ(count(), 0);
+}
+
 TEST(ProgramFaults, EachRankIsASingleFaultWhereThatLeaseExists) {
-  const std::vector<Fault> faults = SingleFaults(QueueProfile(), OptionsFor(FaultGroup::kAll));
+  const std::vector<SingleFault> faults =
+      SingleFaults(QueueProfile(), OptionsFor(FaultGroup::kAll));
   EXPECT_EQ(
       DescribeKind(faults, FaultKind::kRevokeLease),
       (std::vector<std::string>{"revoke-lease on=KV.Txn key=lock/* nth=2",
@@ -187,7 +273,7 @@ TEST(ProgramFaults, SeedsVaryTheRankAndTheKeepAlive) {
 TEST(ProgramFaults, OutageOutlastsTheTtlUpToTheMaximum) {
   for (const auto& [ttl, seconds] : {std::pair(1, 6), {10, 12}, {60, 15}}) {
     const ProgramProfile profile = RegistryProfile(ttl);
-    EXPECT_EQ(SingleFaults(profile, {.kinds = {FaultKind::kCutOff}}).front().lasts,
+    EXPECT_EQ(SingleFaults(profile, {.kinds = {FaultKind::kCutOff}}).front().fault.lasts,
               Seconds(seconds));
   }
 }
