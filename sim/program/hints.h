@@ -46,7 +46,7 @@ struct Findings {
 // In all classes, `call` is a call's number in the trace, and `store` is the committed data. All arguments of the
 // constructors must outlive them.
 
-// Finds writes that took effect twice, and writes that outlasted a lock.
+// Finds writes that took effect twice, and clients that outlasted their lock.
 class WriteHints {
  public:
   WriteHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
@@ -86,6 +86,9 @@ class WriteHints {
   Revision ExpiryOf(const Write& put) const;
   std::optional<Hint> FindUnfencedWrite(Writes::const_iterator lock,
                                         const std::set<Revision>& claimed) const;
+  std::optional<Hint> FindLostLock(Writes::const_iterator lock) const;
+  // Whether `other` has acquired the same lock with another lease, and held it after the revision `lost`.
+  bool TakesOver(const Write& other, const Write& lock, Revision lost) const;
   // Whether another client has acquired the lock since its holder lost it.
   bool WasTakenOver(const Write& lock) const;
 
@@ -95,10 +98,11 @@ class WriteHints {
   Writes writes_;
   std::map<std::uint64_t, std::uint64_t> value_counts_;  // of successful puts, by fingerprint
   std::map<std::int64_t, Revision> revoked_;             // when the program asked for that
+  std::map<std::int64_t, Revision> renewed_;             // likewise, the last time
 };
 
-// Finds changes that fell between a broken watch, or a read, and the next watch of the same range; and watches that
-// were never resumed.
+// Finds changes that fell between a watch, or a read, and the next watch of the same range; changes that a resumed
+// watch repeated; and watches that were never resumed.
 class WatchHints {
  public:
   WatchHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
@@ -131,21 +135,31 @@ class WatchHints {
     // only the write, so the gap is ambiguous unless they are one client's.
     std::optional<std::pair<std::uint64_t, std::uint64_t>> connections = {};
   };
+  enum class LastCall : std::uint8_t { kRead, kBrokenWatch, kClosedWatch };
   struct Range {
     Revision known;  // the program has seen all changes up to this
     Revision put;    // the last successful put, if the range is one key
     std::uint64_t watches = 0;
-    std::uint64_t last_call = 0;  // the last read, or the last broken watch
-    bool is_broken = false;
+    std::uint64_t last_call = 0;  // the last read, or the last watch that has ended
+    LastCall last_kind = LastCall::kRead;
     std::optional<std::uint64_t> writer;  // the connection of the last read, if that was in a write
     SimTime last_call_ended;
     std::vector<Ending> endings;  // a new watch resumes the last one
     std::optional<Gap> gap;
+    std::multiset<Revision>
+        broken_after;  // the last event of each broken watch that is not resumed yet
+    std::optional<Hint> repeat;
+  };
+  struct Watch {
+    Range* range = nullptr;
+    std::int64_t start = 0;   // as requested
+    Revision inherited = {};  // the last event of the broken watch that this resumes
+    Revision received = {};   // the last event of either
   };
   struct Stream {
     std::uint64_t connection = 0;
     std::deque<std::pair<RequestInfo, SimTime>> creating;
-    std::map<std::int64_t, Range*> watches;  // by watch ID
+    std::map<std::int64_t, Watch> watches;  // by watch ID
   };
 
   Range& RangeOf(const kv::KeyRange& keys) { return ranges_[{keys.key, keys.end}]; }
@@ -153,9 +167,13 @@ class WatchHints {
   // Drops the gaps that a read of `keys` at `revision` closes.
   void CloseGaps(const kv::KeyRange& keys, SimTime sent, Revision revision);
   bool IsAmbiguous(const Gap& gap) const;
-  Range& Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
+  Watch Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
+  // Records the gap, if any, before a watch that has skipped all changes up to `before`.
+  void FindGap(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision before);
+  void NotCreated(std::uint64_t call, const RequestInfo& request, const std::string& cause);
+  static void Notified(std::uint64_t call, Watch& watch, const std::string& key, Revision revision);
   // `cause` is empty if the program has closed the watch.
-  void Closed(std::uint64_t call, Range& range, const std::string& cause);
+  void Closed(std::uint64_t call, const Watch& watch, const std::string& cause);
   std::optional<Hint> FindLostWatch(const kv::KeyRange& keys, const Range& range) const;
   // Returns the first change of `keys` in (after, last], or null.
   const ModelStore::Change* FirstChange(const kv::KeyRange& keys, Revision after,
@@ -173,7 +191,8 @@ class WatchHints {
   std::map<std::uint64_t, Stream> streams_;  // by call
 };
 
-// Finds clients that repeat a request which cannot succeed, and keys that expired and were never put again.
+// Finds clients that repeat a request which cannot succeed or never log in again, and keys that expired and were never
+// put again.
 class StuckHints {
  public:
   StuckHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
@@ -202,6 +221,12 @@ class StuckHints {
     std::uint64_t connection = 0;
     std::string method = {};
   };
+  // The last keep-alive of a lease.
+  struct Renewal {
+    std::uint64_t call = 0;
+    std::uint64_t connection = 0;
+    std::string outcome = {};  // empty unless it or its stream has failed
+  };
   using ExpiredKey = std::pair<const ModelStore::Change*, std::int64_t>;  // its deletion and lease
 
   void CountFutile(std::uint64_t call, const std::string& cause, const std::string& token = "");
@@ -215,13 +240,48 @@ class StuckHints {
   const ProgramClients& clients_;
   std::map<std::uint64_t, Pending> pending_;                      // by call
   std::map<std::pair<std::string, std::string>, Futile> futile_;  // by cause and token
-  // The call and the connection of each lease's last keep-alive.
-  std::map<std::int64_t, std::pair<std::uint64_t, std::uint64_t>> renewals_;
+  std::map<std::int64_t, Renewal> renewals_;                      // by lease
+  SimTime last_login_;
   // The keys that each lease has tried to lock. For the Lock and Election services, the directory of such a key.
   std::map<std::int64_t, std::set<std::string>> locks_;
   std::set<std::int64_t> revoked_;                      // by the program
   std::set<Revision> deletions_;                        // likewise
   std::pair<Revision, Hint> last_failed_registration_;  // with the store's revision at that time
+};
+
+// Finds locks and leases that remain after the call which should have acquired, used or released them has failed.
+class LeakHints {
+ public:
+  LeakHints(const ModelStore& store, const Scheduler& scheduler, const ProgramClients& clients)
+      : store_(store), scheduler_(scheduler), clients_(clients) {}
+
+  void Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request);
+  void Received(std::uint64_t call, const std::string& response);
+  void Ended(std::uint64_t call, const net::CallStatus& status);
+  void AddTo(Findings* findings) const;
+
+ private:
+  enum class Purpose : std::uint8_t { kAcquire, kPut, kRelease };
+  struct Attempt {
+    std::uint64_t call = 0;
+    std::uint64_t connection = 0;
+    std::int64_t lease = 0;
+    Purpose purpose = Purpose::kPut;
+    std::string method;
+    std::string key;  // or the name of a lock, which begins its keys
+    std::string error = {};
+    SimTime failed = {};
+    std::uint64_t renewals = 0;  // since then
+  };
+
+  std::optional<Hint> FindLeak(const Attempt& failure) const;
+
+  const ModelStore& store_;
+  const Scheduler& scheduler_;
+  const ProgramClients& clients_;
+  std::map<std::uint64_t, Attempt> attempts_;  // by call, until its end
+  std::map<std::int64_t, Attempt> failures_;   // by lease, until an attempt succeeds
+  std::set<std::int64_t> lock_leases_;
 };
 
 }  // namespace lockstep::sim

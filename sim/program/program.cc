@@ -43,7 +43,8 @@ Program::Program(UserWorld& world, Trace& trace, std::function<void(const Fault&
       begin_fault_(std::move(begin_fault)),
       write_hints_(world.judge.reference().store(), world.scheduler, clients_),
       watch_hints_(world.judge.reference().store(), world.scheduler, clients_),
-      stuck_hints_(world.judge.reference().store(), world.scheduler, clients_) {}
+      stuck_hints_(world.judge.reference().store(), world.scheduler, clients_),
+      leak_hints_(world.judge.reference().store(), world.scheduler, clients_) {}
 
 Program::~Program() = default;
 
@@ -135,6 +136,7 @@ RequestInfo Program::Observe(Call& call, const std::string& request) {
   write_hints_.Sent(call.traced.number, connection, info);
   watch_hints_.Sent(call.traced.number, connection, info);
   stuck_hints_.Sent(call.traced.number, connection, info, call.token());
+  leak_hints_.Sent(call.traced.number, connection, info);
   requests_.push_back({info,
                        call.head.timeout,
                        {true, open_watch_streams_ > 0, !store.leases().empty(), !tokens_.empty()},
@@ -224,6 +226,7 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
     write_hints_.Received(number, *response);
     watch_hints_.Received(number, *response);
     stuck_hints_.Received(number, *response);
+    leak_hints_.Received(number, *response);
     if (world_.recorder.on() && !end) {
       RecordMessage(call, "response", "<- " + call.method.name() + " " + text);
     }
@@ -239,6 +242,7 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
     write_hints_.Ended(number, outcome);
     watch_hints_.Ended(number, *end);
     stuck_hints_.Ended(number, *end);
+    leak_hints_.Ended(number, *end);
     open_watch_streams_ -= call.is_watch() ? 1 : 0;
     if (world_.recorder.on()) {
       world_.recorder.CallEnded(call.traced, outcome, call.method.name(),
@@ -288,6 +292,7 @@ void Program::Exit(const std::string& failure, const std::vector<std::string>& w
   watch_hints_.AddTo(&found);
   stuck_hints_.AddTo(&found);
   write_hints_.AddTo(&found);
+  leak_hints_.AddTo(&found);
   std::vector<Hint> hints = found.hints;
   if (failure.empty()) {
     found.notes.clear();

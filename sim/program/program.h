@@ -153,6 +153,7 @@ class Program {
   WriteHints write_hints_;
   WatchHints watch_hints_;
   StuckHints stuck_hints_;
+  LeakHints leak_hints_;
 
   std::vector<Armed> armed_;
   Call* triggering_ = nullptr;

@@ -24,8 +24,11 @@ std::string NameOfLease(std::int64_t lease) {
 
 void StuckHints::Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request,
                       const std::string& token) {
-  if (request.kind != RequestKind::kAny) {
+  if (request.kind != RequestKind::kAny || !pending_.contains(call)) {
     pending_[call] = {connection, request, token, scheduler_.now()};
+  }
+  if (request.method == "Auth.Authenticate") {
+    last_login_ = scheduler_.now();
   }
   if (request.locks) {
     locks_[request.lease].insert(request.puts.empty() ? request.key + "/"
@@ -49,6 +52,7 @@ void StuckHints::Received(std::uint64_t call, const std::string& response) {
     if (const auto renewal = ParseAs<etcdserverpb::LeaseKeepAliveResponse>(response);
         renewal.ttl() <= 0) {
       CountFutile(call, NameOfLease(renewal.id()) + ", which has expired");
+      renewals_[renewal.id()] = {call, found->second.connection, "reported the expiry"};
     }
   } else if (request.kind == RequestKind::kWatch) {
     if (ParseAs<etcdserverpb::WatchResponse>(response).compact_revision() != 0) {
@@ -74,6 +78,13 @@ void StuckHints::Ended(std::uint64_t call, const net::CallStatus& status) {
   } else if (absl::StrContains(status.text, "invalid auth token")) {
     CountFutile(call, "a token that has expired", found->second.token);
   }
+  if (request.is_keep_alive() && !status.ok() && status.code != absl::StatusCode::kCancelled) {
+    for (auto& [lease, renewal] : renewals_) {  // a stream may renew several leases
+      if (renewal.call == call && renewal.outcome.empty()) {
+        renewal.outcome = "ended with " + Quoted(status.text);
+      }
+    }
+  }
   const bool registers =
       request.ttl_seconds != 0 || (request.lease != 0 && !request.puts.empty() && !request.locks);
   if (registers && !status.ok()) {
@@ -88,7 +99,10 @@ void StuckHints::CountFutile(std::uint64_t call, const std::string& cause,
                              const std::string& token) {
   const Pending& pending = pending_.at(call);
   const auto [found, is_new] =
-      futile_.try_emplace({cause, token}, Futile{.refused = scheduler_.now(), .first_call = call});
+      futile_.try_emplace({cause, token}, Futile{.refused = scheduler_.now(),
+                                                 .first_call = call,
+                                                 .connection = pending.connection,
+                                                 .method = pending.request.method});
   // Requests that were already in flight are no repeats.
   if (Futile& futile = found->second; !is_new && pending.sent > futile.refused + kBurstTime) {
     ++futile.repeats;
@@ -128,12 +142,21 @@ std::map<std::string, std::deque<StuckHints::ExpiredKey>> StuckHints::FindUnrepl
 void StuckHints::AddTo(Findings* findings) const {
   std::vector<Hint>& hints = findings->hints_after_failure;
   for (const auto& [cause, futile] : futile_) {
-    if (futile.repeats >= kFutileRepeatsMin && hints.size() < kHintsMax) {
+    if (hints.size() >= kHintsMax) {
+      break;
+    }
+    if (futile.repeats >= kFutileRepeatsMin) {
       hints.push_back(
           {absl::StrCat("stuck client: ", clients_.NameOf(futile.connection), " repeats ",
                         futile.method, " with ", cause.first, "; it did so ", futile.repeats,
                         " times after the first refusal"),
            {CallEvidence(futile.first_call), CallEvidence(futile.last_call)}});
+    } else if (!cause.second.empty() && last_login_ < futile.refused) {
+      hints.push_back(
+          {absl::StrCat("missing login: ", futile.method, " of ",
+                        clients_.NameOf(futile.connection),
+                        " was refused since its token had expired, and no login followed"),
+           {CallEvidence(futile.first_call)}});
     }
   }
   for (const auto& [pattern, keys] : FindUnreplacedKeys()) {
@@ -141,12 +164,15 @@ void StuckHints::AddTo(Findings* findings) const {
       continue;
     }
     const auto& [deletion, lease] = keys.back();
-    const auto& [call, connection] = renewals_.at(lease);
+    const auto& [call, connection, outcome] = renewals_.at(lease);
     Hint& hint = hints.emplace_back(
         Hint{absl::StrCat("lost registration: ", Quoted(deletion->key), " of ",
                           clients_.NameOf(connection), kExpiredWithLease,
                           deletion->id.revision.value, ", and no such key was put again"),
              {CallEvidence(call), RevisionEvidence(deletion->id.revision)}});
+    if (!outcome.empty()) {
+      hint.text += "; its last keep-alive " + outcome;
+    }
     // A client may give its lease up just before it expires.
     if (const auto& [revision, attempt] = last_failed_registration_;
         revision.Next() >= deletion->id.revision) {

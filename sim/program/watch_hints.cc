@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <iterator>
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
@@ -13,6 +14,7 @@ namespace {
 // within kResumeTime may also be another client's.
 constexpr Duration kReadThenWatchTime = Milliseconds(100);
 constexpr Duration kWatchThenReadTime = Milliseconds(500);
+constexpr Duration kReopenTime = Seconds(1);
 constexpr Duration kResumeTime = Seconds(10);
 
 }  // namespace
@@ -78,7 +80,7 @@ void WatchHints::Responded(std::uint64_t call, const Access& access, const std::
     }
     Range& range = RangeOf(read.keys);
     range.last_call = call;
-    range.is_broken = false;
+    range.last_kind = LastCall::kRead;
     range.writer =
         request.kind == RequestKind::kWrite ? std::optional(access.connection) : std::nullopt;
     range.last_call_ended = scheduler_.now();
@@ -106,37 +108,52 @@ void WatchHints::Received(std::uint64_t call, const std::string& response) {
   }
   Stream& stream = streams_[call];
   const auto watch = ParseAs<etcdserverpb::WatchResponse>(response);
+  const std::string& reason = watch.cancel_reason();
   if (watch.created() && !stream.creating.empty()) {
-    // A filter hides changes on purpose.
-    if (const auto& [request, sent] = stream.creating.front();
-        !watch.canceled() && !request.is_conditional) {
-      stream.watches[watch.watch_id()] =
-          &Created(call, request, sent, RevisionOfResponse(response));
+    const auto& [request, sent] = stream.creating.front();
+    if (watch.canceled()) {
+      NotCreated(call, request, "was refused with " + Quoted(reason));
+    } else if (!request.is_conditional) {  // a filter hides changes on purpose
+      stream.watches[watch.watch_id()] = Created(call, request, sent, RevisionOfResponse(response));
     }
     stream.creating.pop_front();
   } else if (const auto found = stream.watches.find(watch.watch_id());
              found != stream.watches.end()) {
-    Range& range = *found->second;
     for (const mvccpb::Event& event : watch.events()) {
-      range.known =
-          std::max(range.known, Revision{static_cast<std::uint64_t>(event.kv().mod_revision())});
+      Notified(call, found->second, event.kv().key(),
+               {static_cast<std::uint64_t>(event.kv().mod_revision())});
     }
     if (watch.canceled()) {
-      Closed(call, range, watch.compact_revision() != 0 ? "was canceled by a compaction" : "");
+      Closed(call, found->second,
+             watch.compact_revision() != 0 ? "was canceled by a compaction"
+             : reason.empty()              ? ""
+                                           : "was canceled with " + Quoted(reason));
       stream.watches.erase(found);
     }
   }
 }
 
-WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& request, SimTime sent,
-                                       Revision current) {
+void WatchHints::Notified(std::uint64_t call, Watch& watch, const std::string& key,
+                          Revision revision) {
+  Range& range = *watch.range;
+  if (revision <= watch.inherited && !range.repeat.has_value()) {
+    range.repeat = {absl::StrCat("repeated event: a broken watch had delivered revision ",
+                                 watch.inherited.value, ", but was resumed at revision ",
+                                 watch.start, "; it delivered the change of ", Quoted(key),
+                                 " at revision ", revision.value, " again"),
+                    {CallEvidence(call), RevisionEvidence(revision)}};
+  }
+  range.known = std::max(range.known, revision);
+  watch.received = std::max(watch.received, revision);
+}
+
+WatchHints::Watch WatchHints::Created(std::uint64_t call, const RequestInfo& request, SimTime sent,
+                                      Revision current) {
   const kv::KeyRange& keys = request.ranges.front();
   Range& range = RangeOf(keys);
   const Revision before = std::min(
       store_.revision(),
       request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision - 1)} : current);
-  const bool continues =
-      range.watches++ == 0 && range.last_call != 0 && sent <= range.last_call_ended + kResumeTime;
   for (Range* const covered : RangesIn(keys)) {
     if (!covered->endings.empty()) {
       covered->endings.pop_back();
@@ -150,37 +167,80 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
                      ", and skips all changes in between"),
         {CallEvidence(call)}};
   }
-  // The response to a put shows the state of its key as well as a read does.
-  const bool follows_put =
-      !range.is_broken && request.revision > 0 && before <= range.put && range.put <= before.Next();
-  if (continues && !follows_put && (!range.gap || IsAmbiguous(*range.gap))) {
-    if (const ModelStore::Change* const missed = FirstChange(keys, range.known, before)) {
-      range.gap = {.hint = {absl::StrCat("watch gap: a watch of ", Describe(keys),
-                                         " began at revision ", before.value + 1, ", but the ",
-                                         range.is_broken ? "broken watch" : "read",
-                                         " before it had reached only ", range.known.value,
-                                         "; it missed the change of ", Quoted(missed->key),
-                                         " at revision ", missed->id.revision.value),
-                            {CallEvidence(range.last_call), CallEvidence(call),
-                             RevisionEvidence(missed->id.revision)},
-                            !range.is_broken && sent > range.last_call_ended + kReadThenWatchTime},
-                   .last = before,
-                   .read_by = scheduler_.now() + kWatchThenReadTime};
-      if (!range.is_broken && range.writer.has_value()) {
-        range.gap->connections = {*range.writer, streams_.at(call).connection};
-      }
-    }
+  if (range.watches++ == 0 && range.last_call != 0) {
+    FindGap(call, request, sent, before);
   }
   range.known = std::max(range.known, before);
-  return range;
+  Watch watch{.range = &range, .start = request.revision};
+  if (std::multiset<Revision>& broken = range.broken_after; !broken.empty()) {
+    // Of several, it resumes one for which its start is correct, if there is any.
+    const auto later = broken.upper_bound(before);
+    watch.inherited = broken.extract(later == broken.begin() ? later : std::prev(later)).value();
+    watch.received = watch.inherited;
+  }
+  return watch;
 }
 
-void WatchHints::Closed(std::uint64_t call, Range& range, const std::string& cause) {
-  range.last_call_ended = scheduler_.now();
+void WatchHints::FindGap(std::uint64_t call, const RequestInfo& request, SimTime sent,
+                         Revision before) {
+  const kv::KeyRange& keys = request.ranges.front();
+  Range& range = RangeOf(keys);
+  const bool is_broken = range.last_kind == LastCall::kBrokenWatch;
+  const bool is_read = range.last_kind == LastCall::kRead;
+  const Duration pause = sent - range.last_call_ended;
+  // The response to a put shows the state of its key as well as a read does.
+  const bool follows_put =
+      !is_broken && request.revision > 0 && before <= range.put && range.put <= before.Next();
+  // An outage, and the client's backoff, may delay the resumption of a broken watch by any time.
+  const bool continues = is_broken || pause <= (is_read ? kResumeTime : kReopenTime);
+  if (!continues || follows_put || (range.gap && !IsAmbiguous(*range.gap))) {
+    return;
+  }
+  const ModelStore::Change* const missed = FirstChange(keys, range.known, before);
+  if (missed == nullptr) {
+    return;
+  }
+  range.gap = {.hint = {absl::StrCat("watch gap: a watch of ", Describe(keys),
+                                     " began at revision ", before.value + 1, ", but the ",
+                                     is_read     ? "read"
+                                     : is_broken ? "broken watch"
+                                                 : "closed watch",
+                                     " before it had reached only ", range.known.value,
+                                     "; it missed the change of ", Quoted(missed->key),
+                                     " at revision ", missed->id.revision.value),
+                        {CallEvidence(range.last_call), CallEvidence(call),
+                         RevisionEvidence(missed->id.revision)},
+                        is_read ? pause > kReadThenWatchTime : !is_broken || pause > kResumeTime},
+               .last = before,
+               .read_by = scheduler_.now() + kWatchThenReadTime};
+  if (is_read && range.writer.has_value()) {
+    range.gap->connections = {*range.writer, streams_.at(call).connection};
+  }
+}
+
+void WatchHints::NotCreated(std::uint64_t call, const RequestInfo& request,
+                            const std::string& cause) {
+  if (cause.empty() || request.is_conditional) {
+    return;
+  }
+  // An attempt to resume a lost watch loses no further one.
+  std::vector<Ending>& endings = RangeOf(request.ranges.front()).endings;
+  const bool resumes = !endings.empty() && !endings.back().cause.empty();
+  endings.resize(std::max<std::size_t>(endings.size(), 1));
+  endings.back() = {call, streams_.at(call).connection,
+                    resumes ? endings.back().known : store_.revision(), cause};
+}
+
+void WatchHints::Closed(std::uint64_t call, const Watch& watch, const std::string& cause) {
+  Range& range = *watch.range;
   --range.watches;
-  range.is_broken = !cause.empty();
-  range.last_call = range.is_broken ? call : 0;
+  range.last_call = call;
+  range.last_kind = cause.empty() ? LastCall::kClosedWatch : LastCall::kBrokenWatch;
+  range.last_call_ended = scheduler_.now();
   range.endings.push_back({call, streams_.at(call).connection, range.known, cause});
+  if (!cause.empty()) {
+    range.broken_after.insert(watch.received);
+  }
 }
 
 void WatchHints::Ended(std::uint64_t call, const net::CallStatus& status) {
@@ -191,19 +251,14 @@ void WatchHints::Ended(std::uint64_t call, const net::CallStatus& status) {
     }
   }
   if (const auto stream = streams_.find(call); stream != streams_.end()) {
-    const std::string cause =
-        status.code == absl::StatusCode::kUnavailable ? "failed with " + Quoted(status.text) : "";
-    for (const auto& [id, range] : stream->second.watches) {
-      Closed(call, *range, cause);
+    const bool is_closed = status.ok() || status.code == absl::StatusCode::kCancelled ||
+                           status.code == absl::StatusCode::kDeadlineExceeded;
+    const std::string cause = is_closed ? "" : "failed with " + Quoted(status.text);
+    for (const auto& [id, watch] : stream->second.watches) {
+      Closed(call, watch, cause);
     }
     for (const auto& [request, sent] : stream->second.creating) {
-      std::vector<Ending>& endings = RangeOf(request.ranges.front()).endings;
-      // An attempt to resume a lost watch loses no further one.
-      if (!cause.empty() && !request.is_conditional &&
-          (endings.empty() || endings.back().cause.empty())) {
-        endings.resize(std::max<std::size_t>(endings.size(), 1));
-        endings.back() = {call, stream->second.connection, store_.revision(), cause};
-      }
+      NotCreated(call, request, cause);
     }
     streams_.erase(stream);
   }
@@ -212,8 +267,10 @@ void WatchHints::Ended(std::uint64_t call, const net::CallStatus& status) {
 std::optional<Hint> WatchHints::FindLostWatch(const kv::KeyRange& keys, const Range& range) const {
   const auto last = std::find_if(range.endings.rbegin(), range.endings.rend(),
                                  [](const Ending& each) { return !each.cause.empty(); });
-  // A client that waits for the deletion of a key needs no watch after it.
-  if (last == range.endings.rend() || (keys.end.empty() && !store_.keys().contains(keys.key))) {
+  // A client that waits for the deletion of a key needs no watch once it has seen that.
+  if (last == range.endings.rend() ||
+      (keys.end.empty() && !store_.keys().contains(keys.key) &&
+       FirstChange(keys, range.known, store_.revision()) == nullptr)) {
     return std::nullopt;
   }
   const Ending& loss = *last;
@@ -251,6 +308,7 @@ void WatchHints::AddTo(Findings* findings) const {
       add(range.gap->hint,
           IsAmbiguous(*range.gap) ? &findings->hints_after_failure : &findings->hints);
     }
+    add(range.repeat, &findings->hints_after_failure);
     if (findings->hints_after_failure.size() < kHintsMax / 2) {
       add(FindLostWatch({keys.first, keys.second}, range), &findings->hints_after_failure);
     }

@@ -82,6 +82,8 @@ Revision DeletionOf(const ModelStore& store, const std::string& key, Revision si
 void WriteHints::Sent(std::uint64_t call, std::uint64_t connection, const RequestInfo& request) {
   if (request.method == "Lease.LeaseRevoke") {
     revoked_.emplace(request.lease, store_.revision());
+  } else if (request.is_keep_alive()) {
+    renewed_[request.lease] = store_.revision();
   } else if (request.kind == RequestKind::kWrite || request.method == "Lease.LeaseGrant") {
     writes_[call] = {connection, request, scheduler_.now(), store_.revision()};
   }
@@ -220,7 +222,7 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
   return std::nullopt;
 }
 
-// ---- Writes that outlasted a lock
+// ---- Clients that outlasted their lock
 
 Revision WriteHints::ExpiryOf(const Write& put) const {
   const std::int64_t lease = put.request.lease;
@@ -273,18 +275,66 @@ std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
   return hint;
 }
 
+std::optional<Hint> WriteHints::FindLostLock(Writes::const_iterator lock) const {
+  const Write& acquired = lock->second;
+  const std::string& key = acquired.request.puts.front().first;
+  const Revision lost = ExpiryOf(acquired);
+  if (lost == Revision()) {
+    return std::nullopt;
+  }
+  const auto has_key = [&](const kv::KeyRange& range) { return ModelStore::IsIn(key, range); };
+  // The holder's next step is a release, or a new attempt, which shows that it has noticed the loss.
+  const auto next = std::find_if(std::next(lock), writes_.end(), [&](const auto& each) {
+    const Write& write = each.second;
+    const bool deletes = std::ranges::any_of(write.request.deletes, has_key);
+    return write.sent_revision < lost
+               ? deletes
+               : ClientOf(write) == ClientOf(acquired) &&
+                     (deletes || write.request.locks || write.request.kind == RequestKind::kLease);
+  });
+  if (next != writes_.end() && next->second.sent_revision < lost) {
+    return std::nullopt;
+  }
+  const auto rival = std::ranges::find_if(
+      writes_, [&](const auto& each) { return TakesOver(each.second, acquired, lost); });
+  if (rival == writes_.end()) {
+    return std::nullopt;
+  }
+  const Revision taken = std::max(lost, rival->second.revision);
+  const auto renewed = renewed_.find(acquired.request.lease);
+  const char* conduct = nullptr;
+  if (renewed != renewed_.end() && renewed->second >= taken) {
+    conduct = "went on renewing the expired lease";
+  } else if (next == writes_.end()) {
+    conduct = "did not try to acquire it again";
+  } else if (!next->second.request.deletes.empty() && next->second.sent_revision >= taken) {
+    conduct = "released it only afterwards";
+  } else {
+    return std::nullopt;
+  }
+  return Hint{absl::StrCat("lost lock: ", Quoted(key), kExpiredWithLease, lost.value,
+                           ", and the lock passed to another lease, but ",
+                           clients_.NameOf(acquired.connection), " ", conduct),
+              {CallEvidence(lock->first), RevisionEvidence(lost), CallEvidence(rival->first)},
+              /*is_ambiguous=*/true};
+}
+
+bool WriteHints::TakesOver(const Write& other, const Write& lock, Revision lost) const {
+  if (!other.request.locks || other.revision == Revision() ||
+      other.request.lease == lock.request.lease) {
+    return false;
+  }
+  const std::string& key = other.request.puts.front().first;
+  return (other.revision > lost || store_.Find(key, lost)) &&
+         PatternOfKey(key) == PatternOfKey(lock.request.puts.front().first);
+}
+
 bool WriteHints::WasTakenOver(const Write& lock) const {
-  const std::string pattern = PatternOfKey(lock.request.puts.front().first);
   const Revision lost = ExpiryOf(lock);
   return std::ranges::any_of(writes_, [&](const auto& each) {
     const Write& other = each.second;
-    if (!other.request.locks || other.revision == Revision() ||
-        other.request.lease == lock.request.lease ||
-        (ClientOf(other) != 0 && ClientOf(other) == ClientOf(lock))) {
-      return false;
-    }
-    const std::string& key = other.request.puts.front().first;
-    return PatternOfKey(key) == pattern && (other.revision > lost || store_.Find(key, lost));
+    return TakesOver(other, lock, lost) &&
+           (ClientOf(other) == 0 || ClientOf(other) != ClientOf(lock));
   });
 }
 
@@ -330,6 +380,9 @@ void WriteHints::AddTo(Findings* findings) const {
     std::optional<Hint> hint;
     if (write.request.locks && write.revision != Revision()) {
       hint = FindUnfencedWrite(each, claimed);
+      if (!hint.has_value() && findings->hints_after_failure.size() < kHintsMax) {
+        hint = FindLostLock(each);
+      }
     } else if (write.is_unknown && write.request.lease == 0 && !write.request.has_session) {
       hint = FindRepeat(each, claimed);
     }

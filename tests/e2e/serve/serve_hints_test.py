@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from harness import b64, wait
+from harness import auth, b64, wait
 from harness.rpc import Client, put_op
 
 pytest_plugins = ['serve_fixtures']
@@ -125,6 +125,44 @@ class Program:
     def await_cancel(self):
         assert json.loads(self.streams[-1].readline())['result']['canceled']
 
+    def await_event(self):
+        assert json.loads(self.streams[-1].readline())['result']['events']
+
+    def lose_lock_response(self):
+        self.lease = self.member.call('lease/grant', {'TTL': 60})['ID']
+        self.inject('lose-response')
+        self.try_lock()
+
+    def try_lock(self, reads=''):
+        self.member.try_call('kv/txn', {
+            'compare': [{'key': self.lock_key, 'target': 'CREATE', 'create_revision': 0}],
+            'success': [put_op(self.lock_key, '', lease=self.lease)],
+            'failure': [{'request_range': {'key': self.lock_key}}] if reads else []})
+
+    def fail_to_delete(self, key):
+        self.inject('lose-request')
+        self.member.try_call('kv/deleterange', {'key': b64(key)})
+
+    def fail_to_renew(self):
+        self.inject('lose-request on=lease')
+        self.member.send('lease/keepalive', {'ID': self.lease}).getresponse().read()
+
+    def enable_auth(self):
+        auth.enable_auth(self.member)
+        self.log_in()
+
+    def log_in(self):
+        self.root = auth.log_in(self.member, 'root')
+        self.put_as_root()
+
+    def put_as_root(self):
+        self.member.try_put('k', **self.root)
+
+    def watch_with_expired_token(self):
+        self.inject('expire-token on=watch')
+        response = self.member.send('watch', {'create_request': {'key': b64('k')}}, **self.root).getresponse()
+        assert auth.INVALID_TOKEN.encode() in response.readline()
+
     def advance(self, time):
         self.cluster.control('advance', time)
 
@@ -144,6 +182,7 @@ def hints(cluster, steps, code=0, kind='hint'):
 
 LOSE = 'inject lose-response'
 GAP = 'watch k; inject break-watch for=0; put k'
+DELIVERED = 'watch k; put k; await_event; inject break-watch for=0'
 
 
 @pytest.mark.parametrize('steps, hint', [
@@ -189,6 +228,11 @@ GAP = 'watch k; inject break-watch for=0; put k'
     ('lock; expire; rival; grpc_put k a; grpc_put k b', ''),
     ('register s/1; renew; expire' + '; renew; advance 1s' * 3, ''),
     (GAP, ''),
+    (f'{GAP}; advance 20s; watch k', ''),
+    (f'{DELIVERED}; watch k 2; await_event', ''),
+    ('lock; expire; rival; renew', ''),
+    ('lose_lock_response; renew; advance 2s', ''),
+    ('enable_auth; inject expire-token; put_as_root', ''),
 ])
 def test_hint(serve, steps, hint):
     assert re.fullmatch(hint, hints(serve('--fail-on-hints'), steps, code=1 if hint else 0))
@@ -198,6 +242,7 @@ def test_hint(serve, steps, hint):
     ('read k; put k; watch k', 'watch gap: .*the read before it.*'),
     ('put k; txn f k; delete k; watch k', 'watch gap: .*the read before it had reached only 2.* at revision 3'),
     (f'{GAP}; watch k; read k', ''),
+    ('watch k; close_watch; put k; watch k', ''),
     (f'{GAP}; watch k; txn f k', ''),
 ])
 def test_read_next_to_a_watch_without_fail_on_hints(serve, steps, hint):
@@ -221,7 +266,39 @@ COMPACTED = 'put k; put k; compact 3'
     ('fail_to_watch k; fail_to_watch k; watch k; put k', ''),
     (f'watch k; {GAP}; watch k 2', 'lost watch: .*'),
     (f'{GAP}; watch k 2', ''),
-    (f'{GAP}; delete k', ''),
+    (f'{GAP}; delete k; read k', ''),
+    (f'{GAP}; delete k', 'lost watch: .*'),
+    (f'{GAP}; advance 20s; watch k', 'watch gap: .*broken watch.*"k" at revision 2'),
+    ('watch k; close_watch; put k; watch k 2', ''),
+    ('watch k; close_watch; put k; advance 2s; watch k', ''),
+    (f'{DELIVERED}; watch k 2; await_event', 'repeated event: .*delivered revision 2, .* resumed at revision 2.*'),
+    (f'{DELIVERED}; watch k 3; inject break-watch for=0; watch k 2; await_event', 'repeated event: .*'),
+    (f'{DELIVERED}; put k; watch k 3; await_event', ''),
+    ('put k; watch k 2; await_event; watch k 2; await_event', ''),
+    ('put k; inject lose-response skip=1 on=watch; watch k 2; advance 1s; watch k 3', 'watch gap: .*at revision 2'),
+    ('put k; inject lose-response skip=1 on=watch; watch k 2; advance 1s; watch k 2; await_event', ''),
+    ('enable_auth; watch_with_expired_token', 'lost watch: .* refused with .*invalid auth token.*\nmissing login: .*'),
+    ('enable_auth; inject expire-token; put_as_root', 'missing login: KV.Put of client 0 was refused .*'),
+    ('enable_auth; inject expire-token; put_as_root; log_in', ''),
+    ('register s/1; fail_to_renew; expire', 'lost registration: .*its last keep-alive ended with .*timed out.*'),
+    ('register s/1; expire; renew', 'lost registration: .*its last keep-alive reported the expiry'),
+    ('lock; expire; rival', 'lost lock: "lock" expired .* revision 3, .* did not try to acquire it again'),
+    ('lock; expire; rival; renew', 'lost lock: .* went on renewing the expired lease'),
+    ('lock lock/lock; rival; inject expire-lease for=0 on=read; read k; advance 1s; renew', 'lost lock: .*'),
+    ('lock; expire; rival; delete lock', 'lost lock: .* released it only afterwards'),
+    ('lock; expire; renew; rival; lock', ''),
+    ('lock; delete lock; expire; rival', ''),
+    ('lock; revoke; rival', ''),
+    ('lose_lock_response; renew; advance 2s', 'leaked lock: KV.Txn .*created "lock" at revision 2.*1 more keep-alive'),
+    ('lose_lock_response; try_lock; advance 2s', 'leaked lock: .*never released'),
+    ('lose_lock_response; try_lock reads; renew; advance 2s', ''),
+    ('lose_lock_response; revoke; advance 2s', ''),
+    ('lock; fail_to_delete lock; renew; advance 2s', 'leaked lock: KV.DeleteRange .*"lock" was never released.*'),
+    ('lock; fail_to_delete lock; delete lock; renew; advance 2s', ''),
+    ('inject lose-request; register s/1; renew; advance 2s', 'leaked lease: KV.Put .* has no key; .*'),
+    ('inject lose-request; register s/1; put_leased s/1; renew; advance 2s', ''),
+    ('inject lose-request; register s/1; advance 2s', ''),
+    (f'{LOSE}; register s/1; renew; advance 2s', ''),
     (f'watch k; {GAP}; watch k 2; close_watch; watch k 2', 'lost watch: .*'),
     ('register s/1; renew; expire', 'lost registration: "s/1" of client 0 expired .* revision 3.* put again'),
     ('register s/1; renew; expire; inject lose-request; register s/2', 'lost registration: .*KV.Put failed with .*'),
@@ -250,6 +327,13 @@ COMPACTED = 'put k; put k; compact 3'
 def test_hint_after_a_failure(serve, steps, hint):
     cluster = serve('--', 'sh', '-c', 'env | grep ^LOCKSTEP_; exec sleep 600')
     assert re.fullmatch(hint, hints(cluster, steps, code=143))
+
+
+def test_gap_after_a_closed_watch(serve):
+    def attempt():  # the two watches must be close in real time
+        cluster = serve('--', 'sh', '-c', 'env | grep ^LOCKSTEP_; exec sleep 600')
+        return re.fullmatch('watch gap: .*closed watch.*', hints(cluster, 'watch k; close_watch; put k; watch k', 143))
+    wait('the hint', attempt, timeout=20)
 
 
 @pytest.mark.parametrize('steps, note', [
