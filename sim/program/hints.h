@@ -170,6 +170,9 @@ class WatchHints {
   Watch Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
   // Records the gap, if any, before a watch that has skipped all changes up to `before`.
   void FindGap(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision before);
+  // Notes a change up to `before` that the watch which ended in `loss` has not delivered, preferably a deletion.
+  void NoteUndelivered(std::uint64_t call, const kv::KeyRange& keys, const Ending& loss,
+                       Revision before);
   void NotCreated(std::uint64_t call, const RequestInfo& request, const std::string& cause);
   static void Notified(std::uint64_t call, Watch& watch, const std::string& key, Revision revision);
   // `cause` is empty if the program has closed the watch.
@@ -188,6 +191,7 @@ class WatchHints {
   std::map<std::uint64_t, Access> accesses_;  // by call, until its response
   std::optional<Hint> last_stale_read_;
   std::optional<Hint> last_future_watch_;
+  std::optional<Hint> last_undelivered_;
   std::map<std::uint64_t, Stream> streams_;  // by call
 };
 
@@ -203,6 +207,8 @@ class StuckHints {
   void Received(std::uint64_t call, const std::string& response);
   void Ended(std::uint64_t call, const net::CallStatus& status);
   void AddTo(Findings* findings) const;
+  // This note is the least specific one.
+  void AddUnrepeatedCallTo(Findings* findings) const;
 
  private:
   // The latest request of a call.
@@ -227,12 +233,16 @@ class StuckHints {
     std::uint64_t connection = 0;
     std::string outcome = {};  // empty unless it or its stream has failed
   };
-  using ExpiredKey = std::pair<const ModelStore::Change*, std::int64_t>;  // its deletion and lease
+  struct ExpiredKey {
+    const ModelStore::Change* deletion = nullptr;
+    std::int64_t lease = 0;
+    std::int64_t renewed = 0;  // that lease, or else the one that it has replaced
+  };
 
   void CountFutile(std::uint64_t call, const std::string& cause, const std::string& token = "");
   bool IsLockKey(const std::string& key, std::int64_t lease) const;
-  // Returns, by pattern, the keys whose lease expired although the program had renewed it, less one for each key that
-  // was later created with a lease. Omits the keys of locks and elections.
+  // Returns, by pattern, the keys whose lease expired although the program had renewed it or its predecessor, less one
+  // for each key that was later created with a lease. Omits the keys of locks and elections.
   std::map<std::string, std::deque<ExpiredKey>> FindUnreplacedKeys() const;
 
   const ModelStore& store_;
@@ -242,6 +252,8 @@ class StuckHints {
   std::map<std::pair<std::string, std::string>, Futile> futile_;  // by cause and token
   std::map<std::int64_t, Renewal> renewals_;                      // by lease
   SimTime last_login_;
+  // The last call that failed, until a request has the same method and key.
+  std::optional<std::pair<RequestInfo, Hint>> unrepeated_;
   // The keys that each lease has tried to lock. For the Lock and Election services, the directory of such a key.
   std::map<std::int64_t, std::set<std::string>> locks_;
   std::set<std::int64_t> revoked_;                      // by the program

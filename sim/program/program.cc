@@ -293,6 +293,7 @@ void Program::Exit(const std::string& failure, const std::vector<std::string>& w
   stuck_hints_.AddTo(&found);
   write_hints_.AddTo(&found);
   leak_hints_.AddTo(&found);
+  stuck_hints_.AddUnrepeatedCallTo(&found);
   std::vector<Hint> hints = found.hints;
   if (failure.empty()) {
     found.notes.clear();

@@ -27,6 +27,10 @@ void StuckHints::Sent(std::uint64_t call, std::uint64_t connection, const Reques
   if (request.kind != RequestKind::kAny || !pending_.contains(call)) {
     pending_[call] = {connection, request, token, scheduler_.now()};
   }
+  if (unrepeated_ && unrepeated_->first.method == request.method &&
+      (request.kind == RequestKind::kLease || unrepeated_->first.key == request.key)) {
+    unrepeated_.reset();
+  }
   if (request.method == "Auth.Authenticate") {
     last_login_ = scheduler_.now();
   }
@@ -73,12 +77,22 @@ void StuckHints::Ended(std::uint64_t call, const net::CallStatus& status) {
   const RequestInfo& request = found->second.request;
   if (absl::StrContains(status.text, "lease not found") && request.kind == RequestKind::kWrite) {
     CountFutile(call, NameOfLease(request.lease) + ", which has expired");
+  } else if (absl::StrContains(status.text, "lease already exists")) {
+    CountFutile(call, NameOfLease(request.lease) + ", which exists already");
   } else if (absl::StrContains(status.text, "revision has been compacted")) {
     CountFutile(call, absl::StrCat("revision ", request.revision, ", which is compacted"));
   } else if (absl::StrContains(status.text, "invalid auth token")) {
     CountFutile(call, "a token that has expired", found->second.token);
   }
-  if (request.is_keep_alive() && !status.ok() && status.code != absl::StatusCode::kCancelled) {
+  const bool has_failed = !status.ok() && status.code != absl::StatusCode::kCancelled;
+  if (has_failed && request.kind != RequestKind::kWatch && !request.is_keep_alive()) {
+    unrepeated_ = {
+        request,
+        {absl::StrCat(request.method, request.key.empty() ? "" : " of " + Quoted(request.key),
+                      " failed with ", Quoted(status.text), ", and was not sent again"),
+         {CallEvidence(call)}}};
+  }
+  if (has_failed && request.is_keep_alive()) {
     for (auto& [lease, renewal] : renewals_) {  // a stream may renew several leases
       if (renewal.call == call && renewal.outcome.empty()) {
         renewal.outcome = "ended with " + Quoted(status.text);
@@ -121,22 +135,33 @@ bool StuckHints::IsLockKey(const std::string& key, std::int64_t lease) const {
 std::map<std::string, std::deque<StuckHints::ExpiredKey>> StuckHints::FindUnreplacedKeys() const {
   std::map<std::string, std::deque<ExpiredKey>> expired;
   std::map<std::string, LeaseId> leases;  // of the keys that exist
+  std::map<LeaseId, std::int64_t> predecessors;
   for (const ModelStore::Change& change : store_.changes()) {
     if (change.key_value && change.key_value->lease != LeaseId()) {
       const auto found = expired.find(PatternOfKey(change.key));
       if (!leases.contains(change.key) && found != expired.end() && !found->second.empty()) {
+        predecessors[change.key_value->lease] = found->second.front().renewed;
         found->second.pop_front();
       }
       leases[change.key] = change.key_value->lease;
     } else if (const auto deleted = leases.extract(change.key); deleted && !change.key_value) {
       const auto lease = static_cast<std::int64_t>(deleted.mapped().value);
-      if (renewals_.contains(lease) && !revoked_.contains(lease) && !IsLockKey(change.key, lease) &&
-          !deletions_.contains(change.id.revision) && !store_.leases().contains(deleted.mapped())) {
-        expired[PatternOfKey(change.key)].push_back({&change, lease});
+      const std::int64_t renewed =
+          renewals_.contains(lease) ? lease : predecessors[deleted.mapped()];
+      if (renewals_.contains(renewed) && !revoked_.contains(lease) &&
+          !IsLockKey(change.key, lease) && !deletions_.contains(change.id.revision) &&
+          !store_.leases().contains(deleted.mapped())) {
+        expired[PatternOfKey(change.key)].push_back({&change, lease, renewed});
       }
     }
   }
   return expired;
+}
+
+void StuckHints::AddUnrepeatedCallTo(Findings* findings) const {
+  if (unrepeated_.has_value()) {
+    findings->notes.push_back(unrepeated_->second);
+  }
 }
 
 void StuckHints::AddTo(Findings* findings) const {
@@ -163,14 +188,16 @@ void StuckHints::AddTo(Findings* findings) const {
     if (keys.empty() || hints.size() >= kHintsMax) {
       continue;
     }
-    const auto& [deletion, lease] = keys.back();
-    const auto& [call, connection, outcome] = renewals_.at(lease);
+    const auto& [deletion, lease, renewed] = keys.back();
+    const auto& [call, connection, outcome] = renewals_.at(renewed);
     Hint& hint = hints.emplace_back(
         Hint{absl::StrCat("lost registration: ", Quoted(deletion->key), " of ",
                           clients_.NameOf(connection), kExpiredWithLease,
                           deletion->id.revision.value, ", and no such key was put again"),
              {CallEvidence(call), RevisionEvidence(deletion->id.revision)}});
-    if (!outcome.empty()) {
+    if (renewed != lease) {
+      hint.text += "; that lease had replaced an expired one, and got no keep-alive";
+    } else if (!outcome.empty()) {
       hint.text += "; its last keep-alive " + outcome;
     }
     // A client may give its lease up just before it expires.

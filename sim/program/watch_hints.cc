@@ -154,6 +154,9 @@ WatchHints::Watch WatchHints::Created(std::uint64_t call, const RequestInfo& req
   const Revision before = std::min(
       store_.revision(),
       request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision - 1)} : current);
+  if (!range.endings.empty() && !range.endings.back().cause.empty()) {
+    NoteUndelivered(call, keys, range.endings.back(), before);
+  }
   for (Range* const covered : RangesIn(keys)) {
     if (!covered->endings.empty()) {
       covered->endings.pop_back();
@@ -215,6 +218,26 @@ void WatchHints::FindGap(std::uint64_t call, const RequestInfo& request, SimTime
                .read_by = scheduler_.now() + kWatchThenReadTime};
   if (is_read && range.writer.has_value()) {
     range.gap->connections = {*range.writer, streams_.at(call).connection};
+  }
+}
+
+// A cache that merges a new list into its old contents keeps the keys that were deleted.
+void WatchHints::NoteUndelivered(std::uint64_t call, const kv::KeyRange& keys, const Ending& loss,
+                                 Revision before) {
+  const ModelStore::Change* missed = nullptr;
+  for (const ModelStore::Change& change :
+       store_.ChangesBetween(std::min(loss.known, before), before)) {
+    if (ModelStore::IsIn(change.key, keys) && (missed == nullptr || !change.key_value)) {
+      missed = &change;
+    }
+  }
+  if (missed != nullptr) {
+    last_undelivered_ = {
+        absl::StrCat("the watch of ", Describe(keys), " ", loss.cause,
+                     ", and the next one began after the ", missed->key_value ? "put" : "deletion",
+                     " of ", Quoted(missed->key), " at revision ", missed->id.revision.value,
+                     ", which only a read could show"),
+        {CallEvidence(loss.call), CallEvidence(call), RevisionEvidence(missed->id.revision)}};
   }
 }
 
@@ -293,7 +316,8 @@ bool WatchHints::IsAmbiguous(const Gap& gap) const {
 }
 
 void WatchHints::AddTo(Findings* findings) const {
-  for (const std::optional<Hint>& note : {last_stale_read_, last_future_watch_}) {
+  for (const std::optional<Hint>& note :
+       {last_stale_read_, last_future_watch_, last_undelivered_}) {
     if (note.has_value()) {
       findings->notes.push_back(*note);
     }

@@ -101,6 +101,9 @@ class Program:
         self.lease = self.member.call('lease/grant', {'TTL': 60})['ID']
         self.put_leased(key)
 
+    def grant(self, lease):
+        self.member.try_call('lease/grant', {'ID': lease, 'TTL': 60})
+
     def put_leased(self, key):
         self.member.try_call('kv/put', {'key': b64(key), 'lease': self.lease})
 
@@ -303,6 +306,8 @@ COMPACTED = 'put k; put k; compact 3'
     ('register s/1; renew; expire', 'lost registration: "s/1" of client 0 expired .* revision 3.* put again'),
     ('register s/1; renew; expire; inject lose-request; register s/2', 'lost registration: .*KV.Put failed with .*'),
     ('register s/1; renew; expire; register s/2', ''),
+    ('register s/1; renew; expire; register s/2; expire', 'lost registration: "s/2" .* got no keep-alive'),
+    (LOSE + ' on=lease; grant 7' + '; grant 7; advance 1s' * 3, 'stuck client: .*LeaseGrant .*exists already.*'),
     ('register s/1; renew; revoke', ''),
     ('register s/1; renew; delete s/1; expire', ''),
     ('register s/1; expire', ''),
@@ -337,8 +342,12 @@ def test_gap_after_a_closed_watch(serve):
 
 
 @pytest.mark.parametrize('steps, note', [
-    (f'{LOSE}; put k a', 'a write of "k" failed .* took effect at revision 2'),
-    ('inject lose-request; put k a', ''),
+    (f'{LOSE}; put k a', 'a write of "k" failed .* took effect at revision 2\nKV.Put .* not sent again'),
+    ('inject lose-request; put k a', 'KV.Put of "k" failed with "etcdserver: request timed out", .* not sent again'),
+    ('inject lose-request; put k a; put k a', ''),
+    (f'{GAP}; delete k; put k; read k; watch k 5', 'the watch of .* after the deletion of "k" at revision 3, .*'),
+    (f'{GAP}; read k; watch k 3', 'the watch of .* after the put of "k" at revision 2, .*'),
+    (f'{GAP}; watch k 2', ''),
     ('lock; expire', '"lock" expired with its lease at revision 3'),
     ('lock; delete lock; expire', ''),
     ('watch k 9', 'a watch of .* asked for revision 9 while the cluster was at revision 1.*'),
