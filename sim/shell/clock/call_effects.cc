@@ -104,7 +104,8 @@ void CallEffects::Leave(const TracedThread& thread, std::int64_t result) {
 
 bool MayReadySeveral(const TracedThread& thread, int signal) {
   if (signal != 0) {
-    return signal != SIGCHLD && signal != SIGURG && thread.tracee.HasDefaultAction(signal);
+    return signal != SIGCHLD && signal != SIGURG && signal != SIGWINCH && signal != SIGCONT &&
+           thread.tracee.HasDefaultAction(signal);
   }
   switch (const SystemCall& call = thread.call; call.number()) {
     case SYS_exit_group:

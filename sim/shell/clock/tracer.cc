@@ -3,6 +3,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <cstring>
@@ -45,7 +46,9 @@ class Tracer {
   }
 
   TraceResult Run() {
-    const std::function<bool()> handle_pending_event = [this] { return HandleEvent(WNOHANG); };
+    const std::function<bool()> handle_pending_event = [this] {
+      return defers_exits_ ? HandleEventOtherThanProcessExit() : HandleEvent(WNOHANG);
+    };
     while (const TracedThread* const root = threads_.Find(root_)) {
       while (const int signal = TakeSignalForRoot()) {
         root->tracee.Signal(signal);
@@ -76,11 +79,18 @@ class Tracer {
   void TakeNextStep(bool may_jump) {
     if (const std::optional<Waker> waker = std::exchange(waker_, std::nullopt)) {
       if (TracedThread* const thread = threads_.Find(waker->id)) {
-        quiescence_.MayWake(Wakes::kAnybody);
         Resume(*thread, waker->signal);
+        threads_.SetState(*thread,
+                          State::kInCall);  // also with a signal, so that no wait takes its exit
+        quiescence_.MayWake(Wakes::kAnybody);
+        defers_exits_ = true;
       }
       return;
     }
+    if (defers_exits_ && HandleEvent(WNOHANG)) {
+      return;
+    }
+    defers_exits_ = false;
     AdmitArrivals();
     if (!timekeeper_.WakeOneThatIsDue() && !ResumeNext() && !(may_jump && timekeeper_.Jump())) {
       HandleEvent(0);  // such as SIGCONT after Ctrl-Z
@@ -158,9 +168,9 @@ class Tracer {
   // ---- Events
 
   // Returns false if there is none.
-  bool HandleEvent(int wait_flags) {
+  bool HandleEvent(int wait_flags, pid_t of = -1) {
     int status = 0;
-    const pid_t id = waitpid(-1, &status, __WALL | wait_flags);
+    const pid_t id = waitpid(of, &status, __WALL | wait_flags);
     if (id <= 0) {
       return false;
     }
@@ -172,6 +182,19 @@ class Tracer {
       unannounced_[id] = status;  // its creator's event comes later
     }
     return true;
+  }
+
+  // The parent of a process gets SIGCHLD when the tracer takes its exit, and the kernel gives that to a thread which is not
+  // stopped. So that must wait until all are at rest. The exits of other threads cannot, since execve() waits for them.
+  bool HandleEventOtherThanProcessExit() {
+    if (siginfo_t stop{};
+        waitid(P_ALL, 0, &stop, WSTOPPED | WNOHANG | WNOWAIT | __WALL) == 0 && stop.si_pid != 0) {
+      return HandleEvent(WNOHANG, stop.si_pid);
+    }
+    return std::ranges::any_of(threads_.all(), [this](const TracedThread& thread) {
+      return thread.tracee.id() != thread.tracee.process() &&
+             HandleEvent(WNOHANG, thread.tracee.id());
+    });
   }
 
   void OnExit(pid_t id, int status) {
@@ -296,6 +319,7 @@ class Tracer {
     int signal;
   };
   std::optional<Waker> waker_;  // waits in Proceed()
+  bool defers_exits_ = false;   // since it has continued
   bool has_started_ = false;
   TraceResult result_;
 };

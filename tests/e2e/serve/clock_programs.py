@@ -269,6 +269,26 @@ def close_many(how):
             os.close(reader)
 
 
+def kill_children(name):
+    """Threads wait for the end of their pipes, while the main thread gets SIGCHLD."""
+    def await_end(reader):
+        os.read(reader, 1)
+        os.write(1, b'%f\n' % time.monotonic())
+    children = []
+    for _ in range(20):
+        reader, writer = os.pipe()
+        if (child := os.fork()) == 0:
+            threading.Thread(target=time.sleep, args=(999,)).start()
+            time.sleep(999)
+        os.close(writer)
+        children.append(child)
+        threading.Thread(target=await_end, args=(reader,)).start()
+    time.sleep(1)
+    for child in children:
+        os.kill(child, signal.Signals[name])
+    print([os.wait() for _ in children], time.monotonic())
+
+
 def close_listener():
     """That resets all connections that wait to be accepted."""
     for _ in range(10):

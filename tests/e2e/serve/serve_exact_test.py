@@ -103,3 +103,9 @@ def test_output_that_cannot_be_kept_is_an_error(simulator, tmp_path):
                                      'close_listener'])
 def test_closing_many_descriptors_is_one_step(sim, program):
     sim('serve', '--clock', 'exact', '--schedule', 0, '--', *PROGRAM, *program.split())
+
+
+@pytest.mark.parametrize('name', ['SIGKILL', 'SIGTERM'])
+@pytest.mark.parametrize('schedule', [0, 1])
+def test_deaths_of_children_repeat(sim, name, schedule):
+    sim('serve', '--clock', 'exact', '--schedule', schedule, '--double-check', '--', *PROGRAM, 'kill_children', name)
