@@ -82,6 +82,7 @@ class _Run:
     def __init__(self) -> None:
         self.failed = False
         self.skipped = False
+        self.xfailed = False  # by its marker
         self.stderr = tempfile.TemporaryFile()  # a full pipe would block the simulator
 
     def output(self) -> str:
@@ -99,10 +100,15 @@ def _error(item: pytest.Item, message: str) -> NoReturn:
     pytest.fail(message, pytrace=False)
 
 
+def _has_error(output: str) -> bool:
+    """Such as an unused fault."""
+    return bool(re.search('(?m)^lockstep-sim: error: ', output))
+
+
 def _fail_with_exit(item: pytest.Item, program: str, code: int, output: str) -> NoReturn:
     message = f'{program} exited with code {code}:\n{output}'
     has_test_failed = code in (1, 124) or (code > 128 and code - 128 not in (signal.SIGINT, signal.SIGTERM))
-    if not has_test_failed or re.search('(?m)^lockstep-sim: error: ', output):  # such as an unused fault
+    if not has_test_failed or _has_error(output):
         _error(item, message)
     pytest.fail(message, pytrace=False)
 
@@ -131,8 +137,10 @@ class _Settings:
 
 
 def _settings_of(item: pytest.Item) -> _Settings:
-    def lockstep(*faults: str, seeds: Sequence[int] = (), kinds: str = '', nodes: int = 3, clock: str = 'real',
-                 parallel: bool = False, flags: Sequence[str] = ()) -> _Settings:
+    def lockstep(*faults: str, seeds: Sequence[int] | None = None, kinds: str = '', nodes: int = 3,
+                 clock: str = 'real', parallel: bool = False, flags: Sequence[str] = ()) -> _Settings:
+        if seeds is not None and not seeds:
+            _error(item, 'the marker lockstep has an empty list of seeds')
         if kinds and not seeds:
             _error(item, 'the marker lockstep has kinds, so it needs seeds')
         clock = item.config.option.lockstep_clock or clock
@@ -149,7 +157,7 @@ def _settings_of(item: pytest.Item) -> _Settings:
     try:
         return lockstep(*marker.args, **marker.kwargs) if marker else lockstep()
     except TypeError as error:
-        _error(item, f'the marker lockstep is invalid: {error}')
+        _error(item, f'the marker lockstep is invalid: {str(error).partition("() ")[2] or error}')
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -184,7 +192,7 @@ def lockstep(request: pytest.FixtureRequest) -> Iterator[Cluster]:
             yield Cluster(endpoints, control_url)
         code = int(run.failed or run.skipped)  # a skipped test need not use its faults
         process.communicate(f'{code}\n')
-    if not control_url or process.returncode != code:
+    if not control_url or process.returncode != code or (run.xfailed and _has_error(run.output())):
         _fail_with_exit(request.node, 'lockstep-sim', process.returncode, run.output())
 
 
@@ -199,6 +207,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if run and not run.stderr.closed:
         run.failed |= report.failed
         run.skipped |= report.skipped
+        run.xfailed |= hasattr(report, 'wasxfail') and item.get_closest_marker('xfail') is not None
         # The hints come when the simulator exits. pytest shows the sections of a teardown with a failed call.
         if report.when == 'teardown' or (run.failed and report.when == 'setup'):
             report.sections.append((f'Captured stderr of lockstep-sim {report.when}', run.output()))
