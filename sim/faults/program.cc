@@ -151,7 +151,8 @@ const std::vector<FaultRow>& ProgramFaultRows() {
        .needs_request = true,
        .begin =
            [](ActiveFault& active) {
-             active.targets.program.LoseResponse(DelayOfError(active), active.Count());
+             active.targets.program.LoseResponse(DelayOfError(active), active.Count(),
+                                                 active.number);
            },
        .end = ReleaseRequests},
       {.kind = FaultKind::kLoseRequest,

@@ -206,6 +206,8 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
     if (*left > 0) {
       --*left;
     } else {
+      std::erase_if(skipping_calls_,
+                    [&call](const auto& each) { return each.second == call.traced.number; });
       response.reset();
       end = call.LossStatus();
       call.is_lost = call.fails_after.has_value();

@@ -88,6 +88,8 @@ class Program {
   void Disarm(const Fault& fault);
   // Returns why a fault that has not begun has missed its request, or "" if it was never armed.
   std::string WhyUnused(const Fault& fault) const;
+  // Whether the fault with this number has only skipped responses so far.
+  bool AwaitsResponse(std::size_t fault) const { return skipping_calls_.contains(fault); }
   // Returns what the program has yet to feel of the fault with this number, or "".
   std::string WhyPending(std::size_t fault, bool has_ended) const;
   // Must be called when any fault begins.
@@ -99,7 +101,7 @@ class Program {
 
   // `fault` is always a fault's number. These two fail the call at once, or else at Release(*fault).
   void LoseRequest(std::optional<std::size_t> fault);
-  void LoseResponse(std::optional<std::size_t> fault, std::uint64_t skip);
+  void LoseResponse(std::optional<std::size_t> fault, std::uint64_t skip, std::size_t number);
   // Keeps the request from the cluster until Release(fault).
   void HoldRequest(std::size_t fault);
   // Holds each stream on which a keep-alive for `lease` arrives, beginning with the request.
@@ -167,6 +169,7 @@ class Program {
   std::vector<SeenRequest> requests_;
   std::uint64_t open_watch_streams_ = 0;
   std::vector<Fault> begun_;
+  std::map<std::size_t, std::uint64_t> skipping_calls_;  // by fault number
   std::vector<std::string> log_;
   std::vector<Evidence> triggers_;                        // the calls that have met a fault
   std::uint64_t last_call_ = 0;                           // its number in the trace

@@ -83,8 +83,10 @@ std::string Program::WhyUnused(const Fault& fault) const {
   }
   if (armed->has_met_request()) {
     return fault.kind == FaultKind::kExpireToken ? "no token was in use at its request"
-           : NeedsLease(fault.kind)              ? "there was no such lease at its request"
-                                                 : "there was no leader at its request";
+           : fault.kind == FaultKind::kLoseResponse
+               ? "its stream had no response after the skipped ones"
+           : NeedsLease(fault.kind) ? "there was no such lease at its request"
+                                    : "there was no leader at its request";
   }
   const std::string matches =
       armed->matches == 0 ? "no request matched"
@@ -133,8 +135,12 @@ void Program::LoseRequest(std::optional<std::size_t> fault) {
   Deliver(*triggering_, {}, triggering_->LossStatus());
 }
 
-void Program::LoseResponse(std::optional<std::size_t> fault, std::uint64_t skip) {
+void Program::LoseResponse(std::optional<std::size_t> fault, std::uint64_t skip,
+                           std::size_t number) {
   triggering_->responses_before_loss = triggering_->is_unary() ? 0 : skip;
+  if (triggering_->responses_before_loss > 0U) {
+    skipping_calls_[number] = triggering_->traced.number;
+  }
   triggering_->fails_after = fault;
 }
 

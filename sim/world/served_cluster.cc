@@ -59,7 +59,7 @@ std::vector<FaultNotice> Cluster::PendingFaults() const {
 std::vector<FaultNotice> Cluster::UnusedFaults() const {
   std::multiset<std::string> begun;
   for (const ActiveFault& active : nemesis_.faults()) {
-    if (active.has_target()) {
+    if (active.has_target() && !program_.AwaitsResponse(active.number)) {
       begun.insert(DescribeForUser(active.fault));
     }
   }

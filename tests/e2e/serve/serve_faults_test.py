@@ -109,6 +109,13 @@ def test_watch_breaks_after_its_creation(serve):
         next(stream)
 
 
+@pytest.mark.parametrize('skip, code', [(1, 0), (2, 1)])
+def test_loss_after_more_responses_than_the_stream_has_is_unused(sim, skip, code):
+    script = 'etcdctl put k v; timeout 2 etcdctl watch --rev 2 k; true'
+    output = sim('serve', '--fault', f'lose-response skip={skip} on=watch', '--', 'sh', '-c', script, code=code).stderr
+    assert ('no response after the skipped ones' in output) == bool(code)
+
+
 def test_compaction_after_added_revisions_cancels_only_a_later_watch(serve):
     cluster = serve('--fault', 'compact for=0.01 revisions=2 on=watch nth=2')
     watch = Client(cluster[1], wait=False).method('Watch', kind='stream_stream')
