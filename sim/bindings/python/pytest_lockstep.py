@@ -137,10 +137,8 @@ class _Settings:
 
 
 def _settings_of(item: pytest.Item) -> _Settings:
-    def lockstep(*faults: str, seeds: Sequence[int] | None = None, kinds: str = '', nodes: int = 3,
-                 clock: str = 'real', parallel: bool = False, flags: Sequence[str] = ()) -> _Settings:
-        if seeds is not None and not seeds:
-            _error(item, 'the marker lockstep has an empty list of seeds')
+    def lockstep(*faults: str, seeds: Sequence[int] = (), kinds: str = '', nodes: int = 3, clock: str = 'real',
+                 parallel: bool = False, flags: Sequence[str] = ()) -> _Settings:
         if kinds and not seeds:
             _error(item, 'the marker lockstep has kinds, so it needs seeds')
         clock = item.config.option.lockstep_clock or clock

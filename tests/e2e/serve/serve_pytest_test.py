@@ -224,10 +224,6 @@ def test_xfail_absorbs_no_unused_fault_of_a_failing_test(suite):
     assert '1 error' in output and 'never began' in output
 
 
-def test_empty_seeds_are_refused(suite):
-    assert 'empty list of seeds' in suite('@pytest.mark.lockstep(seeds=[])\ndef test(lockstep): pass', code=1)
-
-
 @pytest.mark.parametrize('body, message', [
     ('assert not put(lockstep)', 'even without faults'), ('pass', 'made no call'),
     ('put(lockstep); os._exit(0)', 'did not finish in the child')])
