@@ -1,5 +1,6 @@
 #include "sim/shell/clocked_run.h"
 
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -211,6 +212,7 @@ int RunTraced(const std::vector<std::string>& command) {
   if (!TimeUntilOthersWake().has_value()) {
     throw UsageError("this command is internal: use serve --clock virtual");
   }
+  CheckSystemCall(prctl(PR_SET_NAME, "lockstep-sim") == 0, "prctl");
   const MemoryFile channel{Descriptor(kTraceChannel)};
   CatchInterrupts();
   int code = kExitClean;

@@ -47,7 +47,7 @@ void ArrangeDescriptors(const TraceOptions& options) {
     const std::vector<char*> arguments = ArgumentVector(options.program);
     InstallFilter(options.schedule.has_value());
     CheckSystemCall(prctl(PR_SET_TSC, PR_TSC_SIGSEGV) == 0, "prctl");
-    execv(arguments[0], arguments.data());
+    execv("/proc/self/exe", arguments.data());  // a build may have replaced the file at its path
     _exit(errno);
   } catch (const std::system_error& error) {
     _exit(error.code().value());

@@ -14,7 +14,7 @@
 namespace lockstep::sim {
 
 struct TraceOptions {
-  // The root of the tree, by its path. Each program that a descendant executes is part of *the command*.
+  // The root of the tree is this program, with these words. Each program that a descendant executes is part of *the command*.
   std::vector<std::string> program;
   // The root gets this descriptor as kTraceChannel, and no other one above standard error. Its standard input is empty.
   int channel = -1;

@@ -192,6 +192,12 @@ def test_wait_for_the_cluster_is_no_deadlock_after_a_signal(timed):
     timed('--', *PROGRAM, 'poll_after_ignored_signal')
 
 
+def test_hunt_survives_the_removal_of_its_program(simulator, virtual_clock, tmp_path):
+    shutil.copy(simulator, tmp_path / 'copy')
+    run(tmp_path / 'copy', 'hunt', '--clock', 'virtual', '--faults', 'none', '--seeds', 2, '--',
+        'sh', '-c', 'rm -f copy; etcdctl put k v', cwd=tmp_path)
+
+
 def test_loop_that_polls_a_file_lets_others_run(timed):
     timed('--', *PROGRAM, 'poll_file')
 
