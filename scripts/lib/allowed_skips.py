@@ -22,7 +22,7 @@ def is_allowed(name: str, reason: str = '') -> bool:
     return any(subprocess.run(entry.get('unless', 'false'), shell=True, cwd=ROOT, capture_output=True,
                               check=False).returncode != 0
                for entry in entries
-               if entry.get('reason') == reason.strip()
+               if any(fnmatch.fnmatchcase(reason.strip(), pattern) for pattern in entry.get('reasons', []))
                or any(fnmatch.fnmatchcase(name, pattern) for pattern in entry.get('cases', [])))
 
 
