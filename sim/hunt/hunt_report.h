@@ -19,7 +19,7 @@ namespace lockstep::sim {
 struct Finding {
   FailureGroup cause;
   std::optional<ShrinkResult> shrunk;
-  std::string folder;             // of its artifacts; empty if none were asked for
+  std::string folder;             // the artifact directory; empty without --out
   std::string explanation;        // further lines of the summary
   bool explains_failure = false;  // they have a shrunk failure, and the command that repeats it
 

@@ -176,7 +176,7 @@ WatchHints::Watch WatchHints::Created(std::uint64_t call, const RequestInfo& req
   range.known = std::max(range.known, before);
   Watch watch{.range = &range, .start = request.revision};
   if (std::multiset<Revision>& broken = range.broken_after; !broken.empty()) {
-    // Of several, it resumes one for which its start is correct, if there is any.
+    // If several watches are broken, prefer one that this start revision resumes correctly.
     const auto later = broken.upper_bound(before);
     watch.inherited = broken.extract(later == broken.begin() ? later : std::prev(later)).value();
     watch.received = watch.inherited;

@@ -10,7 +10,7 @@ namespace lockstep::sim {
 namespace {
 
 constexpr std::uint64_t kCallsPerTimeSlice = 1000;
-// Of processor time without a system call: then the clock follows it, or an exact run is given up.
+// Limits of CPU time without a system call. After the first the clock follows it; the second aborts an exact run.
 constexpr Duration kSpinningNoticed = Seconds(1);
 constexpr Duration kSpinningMax = Seconds(10);
 constexpr Duration kDeadlockAfter = Seconds(60);

@@ -67,7 +67,7 @@ class Tracee {
 
   // ---- These require that the thread is stopped.
 
-  // Of a clone or an execve(), the ID of the thread that it concerns.
+  // Returns the new thread ID after a clone, or the former one after an execve().
   pid_t EventMessage() const;
   Registers GetRegisters() const;
   void SetRegisters(const Registers& registers) const;
